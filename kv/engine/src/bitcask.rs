@@ -480,6 +480,9 @@ impl Engine for Bitcask {
     }
 }
 
+/// Number of pairs after which [`View::iter_nowait`] reads ahead instead of going through the cache.
+const CACHED_PAIRS_MAX: usize = 32;
+
 /// A view of a [`Bitcask`].
 #[derive(Debug)]
 struct BitcaskView {
@@ -536,6 +539,23 @@ impl View for BitcaskView {
                 Ok(None) => unreachable!("a version that a view needs does not go"),
                 Err(error) => Some(Err(error)),
             }
+        }))
+    }
+
+    fn iter_nowait(&self, cf: Cf, range: Range, direction: Direction) -> Pairs<'_> {
+        let (mut cursor, mut ahead) = (self.cursor(cf, range, direction), ReadAhead::new(false));
+        let (shared, mut count) = (&*self.shared, 0);
+        Box::new(std::iter::from_fn(move || {
+            count += 1;
+            cursor.next(|key, seq, location| {
+                let is_long = count > CACHED_PAIRS_MAX;
+                let read = is_long.then(|| ahead.value(&shared.segments, key, seq, *location));
+                let value = match read.flatten() {
+                    Some(value) => Bytes::copy_from_slice(value),
+                    None => shared.read_nowait(key, Some((seq, *location)))?.present()?,
+                };
+                Ok((Bytes::copy_from_slice(key), value))
+            })
         }))
     }
 

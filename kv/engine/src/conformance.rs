@@ -181,6 +181,11 @@ impl Model {
             let found: Vec<Bytes> =
                 view.keys(cf, range.clone(), direction).map(|key| key.unwrap()).collect();
             assert_eq!(found, keys, "keys of {cf} {range:?} {direction:?}");
+            let mut read = view.iter_nowait(cf, range.clone(), direction);
+            for pair in wanted.iter().map(Some).chain([None]) {
+                let Ok(found) = read.next().transpose() else { break };
+                assert_eq!(found.as_ref(), pair, "without waiting in {cf} {range:?} {direction:?}");
+            }
             if let Some(end) = &range.end {
                 let first = view.first(cf, &range.start[..]..end, direction).unwrap();
                 assert_eq!(first.as_ref(), wanted.first(), "first of {cf} {range:?} {direction:?}");

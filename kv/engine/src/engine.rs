@@ -8,7 +8,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use crate::engine::walk::{Visitor, Walk};
-use crate::{Batch, Cf, Peek, Range, Result};
+use crate::{Batch, Cf, Error, Peek, Range, Result};
 
 /// When a write is safe from a power loss.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -48,6 +48,16 @@ pub enum Lookup {
     Ready(Option<Bytes>),
     /// The read may need the disk: call `get` where blocking is allowed.
     MayBlock,
+}
+
+impl Lookup {
+    /// Returns the value of a key that is known to exist, for [`View::iter_nowait`].
+    pub(crate) fn present(self) -> Result<Bytes> {
+        match self {
+            Lookup::Ready(Some(value)) => Ok(value),
+            Lookup::Ready(None) | Lookup::MayBlock => Err(Error::would_block()),
+        }
+    }
 }
 
 /// Keys with their values, in order.
@@ -171,6 +181,18 @@ pub trait View: Debug + Send + Sync + 'static {
     /// The keys of a range with their values, in order. After an error it may go on.
     fn iter(&self, cf: Cf, range: Range, direction: Direction) -> Pairs<'_>;
 
+    /// The same without waiting for the disk, or stepping over many deleted keys. An error means that only [`View::iter`]
+    /// can return the rest.
+    fn iter_nowait(&self, cf: Cf, range: Range, direction: Direction) -> Pairs<'_> {
+        if !self.has_keys_in_memory() {
+            return Box::new(std::iter::once(Err(Error::would_block())));
+        }
+        Box::new(self.keys(cf, range, direction).map(move |key| {
+            let key = key?;
+            self.get_nowait(cf, &key)?.present().map(|value| (key, value))
+        }))
+    }
+
     /// The keys of a range without their values, in order: cheaper where values are on disk.
     fn keys(&self, cf: Cf, range: Range, direction: Direction) -> Entries<'_>;
 
@@ -212,15 +234,10 @@ pub trait View: Debug + Send + Sync + 'static {
     /// # Errors
     /// As [`Engine::get`].
     fn walk(&self, walk: Walk, visitor: &mut Visitor<'_>) -> Result<bool> {
-        if !walk.may_block {
-            return Ok(false);
+        let Walk { cf, range, direction, may_block } = walk;
+        match may_block {
+            true => visitor.visit_all(self.iter(cf, range, direction)).map(|()| true),
+            false => Ok(visitor.visit_all(self.iter_nowait(cf, range, direction)).is_ok()),
         }
-        for pair in self.iter(walk.cf, walk.range, walk.direction) {
-            let (key, value) = pair?;
-            if !visitor.skips(&key) && !visitor.visit(&key, &value) {
-                break;
-            }
-        }
-        Ok(true)
     }
 }

@@ -81,6 +81,11 @@ fn shortage(source: &io::Error) -> String {
 }
 
 impl Error {
+    /// Returns the error of a read that must not wait, and would have to.
+    pub(crate) fn would_block() -> Error {
+        Error::Invalid("the read would wait for the disk".to_owned())
+    }
+
     /// Whether a read failed since stored bytes are damaged or the disk does not return them: another
     /// copy of the data is needed.
     #[must_use]

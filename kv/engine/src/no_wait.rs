@@ -19,9 +19,6 @@ impl NoWait {
     /// Runs a function on a view. Returns `None` if one of its reads may need the disk: then run it on the view itself,
     /// where blocking is allowed.
     pub fn run<T>(view: &Arc<dyn View>, read: impl FnOnce(&dyn View) -> T) -> Option<T> {
-        if !view.has_keys_in_memory() {
-            return None;
-        }
         let view = NoWait { view: Arc::clone(view), would_block: AtomicBool::new(false) };
         let result = read(&view);
         (!view.would_block.into_inner()).then_some(result)
@@ -29,7 +26,7 @@ impl NoWait {
 
     fn refuse<T>(&self) -> Result<T> {
         self.would_block.store(true, Ordering::Relaxed);
-        Err(Error::Invalid("the read would wait for the disk".to_owned()))
+        Err(Error::would_block())
     }
 }
 
@@ -46,14 +43,15 @@ impl View for NoWait {
     }
 
     fn iter(&self, cf: Cf, range: Range, direction: Direction) -> Pairs<'_> {
-        Box::new(self.view.keys(cf, range, direction).map(move |key| {
-            let key = key?;
-            self.get(cf, &key)?.map_or_else(|| self.refuse(), |value| Ok((key, value)))
-        }))
+        let pairs = self.view.iter_nowait(cf, range, direction);
+        Box::new(pairs.map(|pair| pair.or_else(|_| self.refuse())))
     }
 
     fn keys(&self, cf: Cf, range: Range, direction: Direction) -> Entries<'_> {
-        self.view.keys(cf, range, direction)
+        match self.view.has_keys_in_memory() {
+            true => self.view.keys(cf, range, direction),
+            false => Box::new(self.iter(cf, range, direction).map(|pair| Ok(pair?.0))),
+        }
     }
 
     fn indexed_sizes(&self, cf: Cf, range: Range, direction: Direction) -> Option<Sizes<'_>> {

@@ -94,7 +94,11 @@ pub const ALL: &[Suite] = &[
         "CPU and memory by stores and regions",
         &[("NODES", "3"), ("REGIONS", "1 100"), ("SETTLE", "5"), ("IDLE", "5"), ("ACTIVE", "5")],
     ),
-    suite("scheduler", "Timestamps, splits and moves", &[("SECONDS_EACH", "5"), ("EVENTS", "3")]),
+    suite(
+        "scheduler",
+        "Timestamps, splits and moves",
+        &[("SECONDS_EACH", "5"), ("EVENTS", "3"), ("LARGE", "100000")],
+    ),
     suite("backup", "Backup and restore", &[("MIB", "64"), ("SECONDS_EACH", "6")]),
     suite(
         "sql",

@@ -2,7 +2,9 @@
 
 use std::cell::Cell;
 
-use crate::{Cf, Direction, Range};
+use bytes::Bytes;
+
+use crate::{Cf, Direction, Range, Result};
 
 /// The pairs of a walk.
 #[derive(Clone, Debug)]
@@ -85,6 +87,20 @@ impl<'a> Visitor<'a> {
         self.skips_left.set(keys);
         self.has_stopped = next == Next::Stop;
         !self.has_stopped
+    }
+
+    /// Passes the wanted pairs of an iteration on, until the function stops or a read fails.
+    pub(crate) fn visit_all(
+        &mut self,
+        pairs: impl Iterator<Item = Result<(Bytes, Bytes)>>,
+    ) -> Result<()> {
+        for pair in pairs {
+            let (key, value) = pair?;
+            if !self.skips(&key) && !self.visit(&key, &value) {
+                break;
+            }
+        }
+        Ok(())
     }
 
     /// Whether the function has ended the walk.

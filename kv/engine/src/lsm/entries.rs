@@ -25,6 +25,9 @@ use crate::shared_len;
 /// Entries from one restart to the next.
 const INTERVAL: usize = 16;
 
+/// Maximum bytes that a cursor reserves for each key of an interval.
+const EXPECTED_KEY_BYTES_MAX: usize = 128;
+
 /// The reason that a block's content is malformed.
 pub(super) type Flaw = &'static str;
 
@@ -301,7 +304,11 @@ impl EntriesCursor {
             return Err(FLAW);
         }
         self.items.clear();
-        let mut keys: Vec<u8> = Vec::with_capacity(self.keys.len().max(64));
+        self.items.reserve(INTERVAL);
+        // Neighbours mostly have keys of one length.
+        let first = self.entries.entry(at)?;
+        let mut keys: Vec<u8> =
+            Vec::with_capacity(INTERVAL * first.rest.min(EXPECTED_KEY_BYTES_MAX));
         let mut before = 0..0;
         while at < end {
             let entry = self.entries.entry(at)?;
@@ -368,6 +375,12 @@ impl EntriesCursor {
         let item = &self.items[self.at];
         let range = item.value_at as usize..item.value_end as usize;
         item.put.then(|| self.entries.bytes.slice(range))
+    }
+
+    /// The value of a put, borrowed.
+    pub(super) fn value_slice(&self) -> &[u8] {
+        let item = &self.items[self.at];
+        &self.entries.bytes[item.value_at as usize..item.value_end as usize]
     }
 
     /// Advances to the next entry; there is none if the cursor is not valid then.

@@ -89,6 +89,11 @@ impl Merger {
         self.heap[0].value()
     }
 
+    /// Lends the key and the value of a put.
+    pub(super) fn lend<T>(&self, take: impl FnOnce(&[u8], &[u8]) -> T) -> T {
+        self.heap[0].lend(take)
+    }
+
     /// Skips versions of the present key that do not matter to a reader at `seq`, if they are in a memtable. Returns whether it
     /// has moved. The order of the sources stays, since their sequence numbers do not interleave.
     pub(super) fn leap(&mut self, seq: u64) -> bool {

@@ -26,7 +26,7 @@ use super::memtable::{MemCursor, Memtable};
 use super::merger::Merger;
 use super::ranges::{Piece, Ranges};
 use super::source::{LevelCursor, Source, Tables};
-use super::table::{Layout, Table, TableWriter};
+use super::table::{Blocks, Layout, Table, TableWriter};
 use super::version::{LEVELS, Tree, first_reaching};
 use crate::folder::Folder;
 use crate::index::Horizon;
@@ -64,7 +64,8 @@ impl Inputs {
             Inputs::Tables(series) => {
                 for tables in series {
                     let tables = Tables::List(tables);
-                    let cursor = LevelCursor::forward(tables, None, &[], None)?;
+                    let blocks = Blocks { cache: None, may_wait: true };
+                    let cursor = LevelCursor::forward(tables, blocks, &[], None)?;
                     sources.push(Source::Level(cursor));
                 }
             }

@@ -5,14 +5,13 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::Shared;
-use super::cache::Cache;
 use super::memtable::{GAP_STEPS_MIN, MemCursor};
 use super::merger::Merger;
 use super::ranges::Ranges;
 use super::source::{LevelCursor, Source, Tables};
-use super::table::TableCursor;
+use super::table::{Blocks, TableCursor};
 use super::version::{LEVELS, Version};
-use crate::{Cf, Direction, Range, Result};
+use crate::{Cf, Direction, Error, Range, Result, Visitor, Walk};
 
 /// Number of steps within one key after which a scan searches instead. A memtable keeps every version, so a counter can have a
 /// million there; a table has only those that views need.
@@ -21,11 +20,16 @@ const STEPS_MAX: u64 = 4;
 /// Number of consecutive deleted keys after which a scan looks for a gap, again and again.
 const LOOK_KEYS: u64 = 4;
 
+/// Number of steps that a scan may take if it must not wait, and the further ones that it gets for each live key.
+const NOWAIT_STEPS: u64 = 1024;
+const NOWAIT_KEY_STEPS: u64 = 16;
+
 /// A range scan. It ends after an error, since unreadable data may shadow readable data.
 #[derive(Debug)]
 pub(super) struct Scan<'a> {
     shared: &'a Shared,
     sources: Sources,
+    blocks: Blocks,
     cf: Cf,
     range: Range,
     direction: Direction,
@@ -35,6 +39,8 @@ pub(super) struct Scan<'a> {
     run: Run,
     /// The number of steps over versions of deleted keys.
     dead: u64,
+    /// The number of further steps after which it gives up.
+    steps_left: u64,
     ended: bool,
 }
 
@@ -58,7 +64,7 @@ struct Sources {
 impl Sources {
     fn open(
         version: &Version,
-        cache: &Arc<Cache>,
+        blocks: &Blocks,
         cf: Cf,
         range: &Range,
         direction: Direction,
@@ -81,7 +87,6 @@ impl Sources {
             }));
         }
         let tree = version.tree(cf);
-        let cache = || Some(Arc::clone(cache));
         for level in (0..LEVELS).filter(|_| !is_empty) {
             if tree.level(level).is_empty() {
                 continue;
@@ -93,18 +98,18 @@ impl Sources {
                 let tables = Tables::Level(Arc::clone(&version.trees[cf.index()]), level);
                 sources.push(Source::Level(match direction {
                     Direction::Forward => {
-                        LevelCursor::forward(tables, cache(), start, range.end.clone())?
+                        LevelCursor::forward(tables, blocks.clone(), start, range.end.clone())?
                     }
                     Direction::Backward => {
-                        LevelCursor::backward(tables, cache(), range.start.clone(), end)?
+                        LevelCursor::backward(tables, blocks.clone(), range.start.clone(), end)?
                     }
                 }));
                 continue;
             }
             tree.overlapping(level, start, end).map(Arc::clone).try_for_each(|table| {
                 sources.push(Source::Table(match direction {
-                    Direction::Forward => TableCursor::forward(table, cache(), start)?,
-                    Direction::Backward => TableCursor::backward(table, cache(), end)?,
+                    Direction::Forward => TableCursor::forward(table, blocks.clone(), start)?,
+                    Direction::Backward => TableCursor::backward(table, blocks.clone(), end)?,
                 }));
                 Ok(())
             })?;
@@ -123,16 +128,47 @@ impl Drop for Scan<'_> {
 
 impl<'a> Scan<'a> {
     /// A walk over a range as it was at `seq`, which a view must have registered.
-    pub(super) fn new(
-        shared: &'a Shared,
-        cf: Cf,
-        range: Range,
-        direction: Direction,
-        seq: u64,
-    ) -> Result<Scan<'a>> {
-        let sources = Sources::open(&shared.version.load(), &shared.cache, cf, &range, direction)?;
-        let (skipped, run) = (Vec::new(), Run::default());
-        Ok(Scan { shared, sources, cf, range, direction, seq, skipped, run, dead: 0, ended: false })
+    pub(super) fn new(shared: &'a Shared, walk: Walk, seq: u64) -> Result<Scan<'a>> {
+        let Walk { cf, range, direction, may_block } = walk;
+        let blocks = Blocks { cache: Some(Arc::clone(&shared.cache)), may_wait: may_block };
+        Ok(Scan {
+            sources: Sources::open(&shared.version.load(), &blocks, cf, &range, direction)?,
+            shared,
+            blocks,
+            cf,
+            range,
+            direction,
+            seq,
+            skipped: Vec::new(),
+            run: Run::default(),
+            dead: 0,
+            steps_left: if may_block { u64::MAX } else { NOWAIT_STEPS },
+            ended: false,
+        })
+    }
+
+    /// Passes all pairs to a visitor, until it stops.
+    pub(super) fn walk(mut self, visitor: &mut Visitor<'_>) -> Result<()> {
+        if self.direction == Direction::Backward {
+            return visitor.visit_all(std::iter::from_fn(|| self.next_pair()));
+        }
+        let mut key = Vec::new();
+        while self.seek_live()? {
+            self.end_run();
+            let merger = &self.sources.merger;
+            if !visitor.skips(merger.key()) && !merger.lend(|key, value| visitor.visit(key, value))
+            {
+                break;
+            }
+            merger.key().clone_into(&mut key);
+            self.pass_versions(&key)?;
+        }
+        self.end_run();
+        Ok(())
+    }
+
+    pub(super) fn next_pair(&mut self) -> Option<Result<(Bytes, Bytes)>> {
+        self.next(|merger| merger.value().unwrap_or_default())
     }
 
     /// Returns the next live key, and the result of `take` for its version.
@@ -144,7 +180,7 @@ impl<'a> Scan<'a> {
             Direction::Forward => self.next_forward(take),
             Direction::Backward => self.next_backward(take),
         };
-        if self.run.keys > 0 && next.is_ok() {
+        if next.is_ok() {
             self.end_run();
         }
         self.ended = !matches!(next, Ok(Some(_)));
@@ -160,6 +196,7 @@ impl<'a> Scan<'a> {
     #[inline]
     fn step(&mut self, steps: &mut u64) -> Result<()> {
         *steps += 1;
+        self.steps_left = self.steps_left.checked_sub(1).ok_or_else(Error::would_block)?;
         if steps.is_multiple_of(STEPS_MAX) && self.sources.merger.leap(self.seq) {
             return Ok(());
         }
@@ -197,11 +234,14 @@ impl<'a> Scan<'a> {
                 (self.run.span.start, self.range.end) = (bound.to_vec(), Some(bound))
             }
         }
-        self.sources = Sources::open(&version, &self.shared.cache, cf, &self.range, direction)?;
+        self.sources = Sources::open(&version, &self.blocks, cf, &self.range, direction)?;
         Ok(())
     }
 
+    /// Ends the run of deleted keys, at a live key or at the end of the range.
+    #[inline]
     fn end_run(&mut self) {
+        self.steps_left = self.steps_left.saturating_add(NOWAIT_KEY_STEPS);
         let Run { span, steps, .. } = &self.run;
         if *steps >= GAP_STEPS_MIN {
             let span = span.start.clone().into()..span.end.clone().into();
@@ -211,37 +251,52 @@ impl<'a> Scan<'a> {
     }
 
     fn next_forward<T>(&mut self, take: impl Fn(&Merger) -> T) -> Result<Option<(Bytes, T)>> {
+        if !self.seek_live()? {
+            return Ok(None);
+        }
+        let (key, taken) = (self.sources.merger.key_bytes(), take(&self.sources.merger));
+        self.pass_versions(&key)?;
+        Ok(Some((key, taken)))
+    }
+
+    /// Moves forward past the versions of the present key. Returns the number of steps.
+    #[inline]
+    fn pass_versions(&mut self, key: &[u8]) -> Result<u64> {
+        let mut steps = 0;
+        self.step(&mut steps)?;
+        while self.sources.merger.is_valid() && self.sources.merger.key() == key {
+            self.step(&mut steps)?;
+        }
+        Ok(steps)
+    }
+
+    /// Moves forward to the visible version of a live key. Returns whether the range has another one.
+    #[inline]
+    fn seek_live(&mut self) -> Result<bool> {
         let mut too_new = 0;
         while self.sources.merger.is_valid() {
             let key = self.sources.merger.key();
             if self.range.end.as_ref().is_some_and(|end| key >= &end[..]) {
-                return Ok(None);
+                return Ok(false);
             }
             if self.sources.merger.seq() > self.seq {
                 self.step(&mut too_new)?;
                 continue;
             }
-            let mut steps = 0;
             // The newest version that is seen; older ones follow.
             let lives = self.sources.merger.is_put()
                 && self.sources.merger.seq() >= self.newest_removal(key);
             if lives {
-                let (key, taken) = (self.sources.merger.key_bytes(), take(&self.sources.merger));
-                while self.sources.merger.is_valid() && self.sources.merger.key() == &key[..] {
-                    self.step(&mut steps)?;
-                }
-                return Ok(Some((key, taken)));
+                return Ok(true);
             }
             let mut skipped = std::mem::take(&mut self.skipped);
             skipped.clear();
             skipped.extend_from_slice(key);
-            while self.sources.merger.is_valid() && self.sources.merger.key() == &skipped[..] {
-                self.step(&mut steps)?;
-            }
+            let steps = self.pass_versions(&skipped)?;
             self.pass_deleted(&skipped, steps)?;
             self.skipped = skipped;
         }
-        Ok(None)
+        Ok(false)
     }
 
     fn next_backward<T>(&mut self, take: impl Fn(&Merger) -> T) -> Result<Option<(Bytes, T)>> {

@@ -4,9 +4,8 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::cache::Cache;
 use super::memtable::MemCursor;
-use super::table::{Table, TableCursor};
+use super::table::{Blocks, Table, TableCursor};
 use super::version::{Tree, first_reaching};
 use crate::{Direction, Result};
 
@@ -70,6 +69,15 @@ impl Source {
         }
     }
 
+    /// Lends the key and the value of a put.
+    pub(super) fn lend<T>(&self, take: impl FnOnce(&[u8], &[u8]) -> T) -> T {
+        match self {
+            Source::Mem(cursor) => take(cursor.key(), &cursor.value().unwrap_or_default()),
+            Source::Table(cursor) => take(cursor.key(), cursor.value_slice()),
+            Source::Level(cursor) => take(cursor.here().key(), cursor.here().value_slice()),
+        }
+    }
+
     #[inline]
     pub(super) fn advance(&mut self) -> Result<()> {
         match self {
@@ -108,7 +116,7 @@ pub(super) struct LevelCursor {
     tables: Tables,
     /// Tables from here on, in the direction of the walk, are not opened.
     bound: Option<Bytes>,
-    cache: Option<Arc<Cache>>,
+    blocks: Blocks,
     direction: Direction,
     /// Which table is read.
     at: usize,
@@ -121,15 +129,15 @@ impl LevelCursor {
     /// left alone.
     pub(super) fn forward(
         tables: Tables,
-        cache: Option<Arc<Cache>>,
+        blocks: Blocks,
         start: &[u8],
         end: Option<Bytes>,
     ) -> Result<LevelCursor> {
         let at = first_reaching(tables.all(), start);
         let direction = Direction::Forward;
-        let mut cursor = LevelCursor { tables, bound: end, cache, direction, at, table: None };
+        let mut cursor = LevelCursor { tables, bound: end, blocks, direction, at, table: None };
         if let Some(table) = cursor.table_at(at) {
-            cursor.table = Some(TableCursor::forward(table, cursor.cache.clone(), start)?);
+            cursor.table = Some(TableCursor::forward(table, cursor.blocks.clone(), start)?);
             cursor.settle()?;
         }
         Ok(cursor)
@@ -139,7 +147,7 @@ impl LevelCursor {
     /// left alone.
     pub(super) fn backward(
         tables: Tables,
-        cache: Option<Arc<Cache>>,
+        blocks: Blocks,
         start: Bytes,
         end: Option<&[u8]>,
     ) -> Result<LevelCursor> {
@@ -148,9 +156,9 @@ impl LevelCursor {
         let at = end.map_or(all.len(), below).wrapping_sub(1);
         let direction = Direction::Backward;
         let bound = Some(start);
-        let mut cursor = LevelCursor { tables, bound, cache, direction, at, table: None };
+        let mut cursor = LevelCursor { tables, bound, blocks, direction, at, table: None };
         if let Some(table) = cursor.table_at(at) {
-            cursor.table = Some(TableCursor::backward(table, cursor.cache.clone(), end)?);
+            cursor.table = Some(TableCursor::backward(table, cursor.blocks.clone(), end)?);
             cursor.settle()?;
         }
         Ok(cursor)
@@ -176,10 +184,10 @@ impl LevelCursor {
             };
             let Some(table) = self.table_at(next) else { break };
             self.at = next;
-            let cache = self.cache.clone();
+            let blocks = self.blocks.clone();
             self.table = Some(match self.direction {
-                Direction::Forward => TableCursor::forward(table, cache, &[])?,
-                Direction::Backward => TableCursor::backward(table, cache, None)?,
+                Direction::Forward => TableCursor::forward(table, blocks, &[])?,
+                Direction::Backward => TableCursor::backward(table, blocks, None)?,
             });
         }
         Ok(())

@@ -26,7 +26,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use bytes::Bytes;
 use wal::{File, OpenMode};
 
-pub(super) use cursor::TableCursor;
+pub(super) use cursor::{Blocks, TableCursor};
 pub(super) use writer::{Layout, TableWriter};
 
 use super::block::{self, BLOCK_HEAD, BlockKind, Place};

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use super::scan::Scan;
 use super::version::Wanted;
 use super::{Shared, lookup};
-use crate::{Cf, Direction, Entries, Lookup, Pairs, Range, Result, View};
+use crate::{Cf, Direction, Entries, Lookup, Pairs, Range, Result, View, Visitor, Walk};
 
 /// A view of an [`Lsm`](super::Lsm): until it is dropped, versions that it sees stay.
 #[derive(Debug)]
@@ -36,8 +36,8 @@ impl LsmView {
         version.get(Wanted { cf, key, seq: self.seq }, self.shared.access(may_wait))
     }
 
-    fn scan(&self, cf: Cf, range: Range, direction: Direction) -> Result<Scan<'_>> {
-        Scan::new(&self.shared, cf, range, direction, self.seq)
+    fn scan(&self, walk: Walk) -> Result<Scan<'_>> {
+        Scan::new(&self.shared, walk, self.seq)
     }
 }
 
@@ -51,13 +51,22 @@ impl View for LsmView {
     }
 
     fn iter(&self, cf: Cf, range: Range, direction: Direction) -> Pairs<'_> {
-        let scan = self.scan(cf, range, direction);
-        walk(scan, |scan| scan.next(|merger| merger.value().unwrap_or_default()))
+        walk(self.scan(Walk::new(cf, range, direction)), Scan::next_pair)
+    }
+
+    fn iter_nowait(&self, cf: Cf, range: Range, direction: Direction) -> Pairs<'_> {
+        walk(self.scan(Walk { cf, range, direction, may_block: false }), Scan::next_pair)
     }
 
     fn keys(&self, cf: Cf, range: Range, direction: Direction) -> Entries<'_> {
-        let scan = self.scan(cf, range, direction);
+        let scan = self.scan(Walk::new(cf, range, direction));
         walk(scan, |scan| scan.next(|_| ()).map(|next| next.map(|(key, ())| key)))
+    }
+
+    fn walk(&self, walk: Walk, visitor: &mut Visitor<'_>) -> Result<bool> {
+        let may_block = walk.may_block;
+        let walked = self.scan(walk).and_then(|scan| scan.walk(visitor));
+        if may_block { walked.map(|()| true) } else { Ok(walked.is_ok()) }
     }
 }
 

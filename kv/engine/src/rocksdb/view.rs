@@ -10,6 +10,9 @@ use self_cell::self_cell;
 use super::{Shared, memory_only};
 use crate::{Cf, Direction, Entries, Lookup, Pairs, Range, Result, View};
 
+/// Maximum number of hidden versions between two pairs of an iteration that must not wait.
+const NOWAIT_SKIPS_MAX: u64 = 128;
+
 type RawSnapshot<'a> = ::rocksdb::SnapshotWithThreadMode<'a, DB>;
 
 self_cell!(
@@ -32,11 +35,16 @@ impl Snapshot {
         Snapshot { owned: Owned::new(shared, |shared| shared.db.snapshot()) }
     }
 
-    fn walk(&self, cf: Cf, range: Range, direction: Direction) -> Walk<'_> {
+    fn walk(
+        &self,
+        cf: Cf,
+        range: Range,
+        direction: Direction,
+        mut options: ReadOptions,
+    ) -> Walk<'_> {
         let shared = self.owned.borrow_owner();
         // An upside-down range is empty; RocksDB would not say so in both directions.
         let empty = range.end.as_ref().is_some_and(|end| *end <= range.start);
-        let mut options = ReadOptions::default();
         options.set_iterate_lower_bound(&range.start[..]);
         if let Some(end) = &range.end {
             options.set_iterate_upper_bound(&end[..]);
@@ -76,17 +84,17 @@ impl View for Snapshot {
     }
 
     fn iter(&self, cf: Cf, range: Range, direction: Direction) -> Pairs<'_> {
-        let mut walk = self.walk(cf, range, direction);
-        Box::new(std::iter::from_fn(move || {
-            walk.next(|iter| {
-                let (key, value) = iter.item()?;
-                Some((Bytes::copy_from_slice(key), Bytes::copy_from_slice(value)))
-            })
-        }))
+        self.walk(cf, range, direction, ReadOptions::default()).into_pairs()
+    }
+
+    fn iter_nowait(&self, cf: Cf, range: Range, direction: Direction) -> Pairs<'_> {
+        let mut options = memory_only();
+        options.set_max_skippable_internal_keys(NOWAIT_SKIPS_MAX);
+        self.walk(cf, range, direction, options).into_pairs()
     }
 
     fn keys(&self, cf: Cf, range: Range, direction: Direction) -> Entries<'_> {
-        let mut walk = self.walk(cf, range, direction);
+        let mut walk = self.walk(cf, range, direction, ReadOptions::default());
         Box::new(std::iter::from_fn(move || {
             walk.next(|iter| iter.key().map(Bytes::copy_from_slice))
         }))
@@ -101,7 +109,16 @@ struct Walk<'a> {
     done: bool,
 }
 
-impl Walk<'_> {
+impl<'a> Walk<'a> {
+    fn into_pairs(mut self) -> Pairs<'a> {
+        Box::new(std::iter::from_fn(move || {
+            self.next(|iter| {
+                let (key, value) = iter.item()?;
+                Some((Bytes::copy_from_slice(key), Bytes::copy_from_slice(value)))
+            })
+        }))
+    }
+
     /// Takes the item under the iterator, and moves it on.
     fn next<T>(&mut self, take: impl Fn(&DBRawIterator<'_>) -> Option<T>) -> Option<Result<T>> {
         if self.done {

@@ -8,7 +8,7 @@ use tinykv_engine::{
     Batch, Cf, Direction, Durability, Engine, Memory, Next, NoWait, Range, View, Visitor, Walk,
     bitcask, lsm,
 };
-use wal::MemFs;
+use wal::{ErrFs, Failure, Fault, FsOp, MemFs};
 
 fn engines() -> [Box<dyn Engine>; 3] {
     let (fs, path) = (|| Arc::new(MemFs::new()), Path::new("data"));
@@ -55,10 +55,54 @@ fn a_walk_visits_the_pairs_that_it_asks_for() {
     }
 }
 
+/// Returns all pairs by an iteration and by a walk, each unless it would have to wait.
+fn without_waiting(engine: &dyn Engine, direction: Direction) -> [Option<Vec<(Bytes, Bytes)>>; 2] {
+    let (view, mut walked) = (engine.view().unwrap(), Vec::new());
+    let iterated = NoWait::run(&view, |it| {
+        it.iter(Cf::Write, Range::all(), direction).map_while(Result::ok).collect()
+    });
+    let mut visit = |key: &[u8], value: &[u8]| {
+        walked.push((Bytes::copy_from_slice(key), Bytes::copy_from_slice(value)));
+        Next::Pair
+    };
+    let walk = Walk::new(Cf::Write, Range::all(), direction);
+    let ended = NoWait::run(&view, |it| it.walk(walk, &mut Visitor::new(&mut visit)));
+    [iterated, ended.map(|_| walked)]
+}
+
 #[test]
-fn only_an_engine_with_its_keys_in_memory_is_read_without_waiting() {
-    let [memory, _, lsm] = engines();
-    let count = |view: &dyn View| view.iter(Cf::Write, Range::all(), Direction::Forward).count();
-    assert_eq!(NoWait::run(&memory.view().unwrap(), count), Some(2000));
-    assert_eq!(NoWait::run(&lsm.view().unwrap(), count), None);
+fn pairs_in_memory_are_read_without_waiting() {
+    for engine in engines() {
+        for direction in [Direction::Forward, Direction::Backward] {
+            let all = Some(walked(&*engine.view().unwrap(), direction, Next::Pair));
+            assert_eq!(without_waiting(&*engine, direction), [all.clone(), all], "{engine:?}");
+            engine.merge().unwrap();
+        }
+    }
+}
+
+#[test]
+fn lsm_gives_up_at_a_block_on_disk_until_it_is_cached() {
+    let fs = ErrFs::over_memory(MemFs::new());
+    fs.inject(Fault::sticky(FsOp::ReadNowait, Failure::WouldBlock));
+    let engine = lsm::open(Arc::new(fs), "data", lsm::Options::default()).unwrap();
+    let mut batch = Batch::new();
+    (0..1000).for_each(|number| _ = batch.put(Cf::Write, format!("{number:04}"), vec![7; 100]));
+    engine.write(batch, Durability::Never).unwrap();
+    engine.merge().unwrap();
+    engine.get(Cf::Write, b"0000").unwrap();
+    assert_eq!(without_waiting(&engine, Direction::Forward), [None, None]);
+    let all = Some(walked(&*engine.view().unwrap(), Direction::Forward, Next::Pair));
+    assert_eq!(all.as_ref().map(Vec::len), Some(1000));
+    assert_eq!(without_waiting(&engine, Direction::Forward), [all.clone(), all]);
+}
+
+#[test]
+fn lsm_gives_up_among_tombstones_until_a_scan_has_noted_them() {
+    let ([_, _, engine], mut batch) = (engines(), Batch::new());
+    (1..2000).for_each(|number| _ = batch.delete(Cf::Write, format!("{number:04}")));
+    engine.write(batch, Durability::Never).unwrap();
+    assert_eq!(without_waiting(&*engine, Direction::Forward), [None, None]);
+    let all = Some(walked(&*engine.view().unwrap(), Direction::Forward, Next::Pair));
+    assert_eq!(without_waiting(&*engine, Direction::Forward), [all.clone(), all]);
 }

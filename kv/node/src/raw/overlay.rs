@@ -247,6 +247,12 @@ impl View for Overlaid {
         self.merge((cf, &range, direction), below, |(key, _)| key, pair)
     }
 
+    fn iter_nowait(&self, cf: Cf, range: Range, direction: Direction) -> Pairs<'_> {
+        let below = |range| self.below.iter_nowait(cf, range, direction);
+        let pair = |key: &Bytes, value: &Bytes| (key.clone(), value.clone());
+        self.merge((cf, &range, direction), below, |(key, _)| key, pair)
+    }
+
     fn keys(&self, cf: Cf, range: Range, direction: Direction) -> Entries<'_> {
         let below = |range| self.below.keys(cf, range, direction);
         self.merge((cf, &range, direction), below, |key| key, |key, _| key.clone())

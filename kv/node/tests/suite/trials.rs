@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use engine::{Engine, Memory, lsm};
+use engine::{Batch, Cf, Durability, Engine, Memory, lsm};
 use proto::outcome::{RequestError, Response, Time};
 use proto::peer::RegionId;
 use proto::txn::keys::encode_key;
@@ -15,7 +15,7 @@ use proto::{admin, backup};
 use raft::{NodeId, ReadMode};
 use raftstore::{NewRegion, Split};
 use tinykv_node::{Chunk, ReadDone, Report, Request};
-use wal::MemFs;
+use wal::{ErrFs, Failure, Fault, FsOp, MemFs};
 
 use crate::cluster::{Cluster, DEADLINE_TICKS, STORES, UNLIMITED};
 
@@ -23,30 +23,41 @@ const REGION: RegionId = RegionId(1);
 
 type NewEngine = fn() -> Arc<dyn Engine>;
 
-fn in_memory() -> Arc<dyn Engine> {
+pub(crate) fn in_memory() -> Arc<dyn Engine> {
     Arc::new(Memory::new())
 }
 
-/// An engine on which every trial needs another thread.
-fn on_disk() -> Arc<dyn Engine> {
+fn cached_lsm() -> Arc<dyn Engine> {
     let options = lsm::Options { background: false, ..lsm::Options::default() };
     Arc::new(lsm::open(Arc::new(MemFs::new()), "data", options).unwrap())
 }
 
-const ENGINES: [NewEngine; 2] = [in_memory, on_disk];
+/// An engine on which every trial needs another thread: a table that is never cached spans all locks.
+fn on_disk() -> Arc<dyn Engine> {
+    let (fs, mut batch) = (ErrFs::over_memory(MemFs::new()), Batch::new());
+    fs.inject(Fault::sticky(FsOp::ReadNowait, Failure::WouldBlock));
+    let options = lsm::Options { background: false, cache_bytes: 0, ..lsm::Options::default() };
+    let engine = lsm::open(Arc::new(fs), "data", options).unwrap();
+    batch.put(Cf::Lock, proto::keys::raw_end(), "").put(Cf::Lock, txn::keys::end(), "");
+    engine.write(batch, Durability::Never).unwrap();
+    engine.merge().unwrap();
+    Arc::new(engine)
+}
+
+const ENGINES: [NewEngine; 3] = [in_memory, cached_lsm, on_disk];
 
 fn bytes(keys: &[&'static str]) -> Vec<Bytes> {
     keys.iter().map(|key| Bytes::from(*key)).collect()
 }
 
-fn lock(keys: &[&'static str], start_ts: u64) -> PessimisticLock {
+pub(crate) fn lock(keys: &[&'static str], start_ts: u64) -> PessimisticLock {
     let (keys, start_ts) = (bytes(keys), Timestamp(start_ts));
     let (primary, for_update_ts) = (keys[0].clone(), start_ts);
     PessimisticLock { keys, primary, start_ts, for_update_ts, ttl_ms: 1000, ..Default::default() }
 }
 
 /// Sets the keys to the start timestamp in one phase, without relying on locks.
-fn commit(keys: &[&'static str], start_ts: u64) -> Prewrite {
+pub(crate) fn commit(keys: &[&'static str], start_ts: u64) -> Prewrite {
     let op = Op::Put(start_ts.to_string().into());
     let put = |key| Mutation { key, op: op.clone(), is_locked: false, assertion: None };
     Prewrite {
@@ -64,7 +75,7 @@ fn commit_locked(keys: &[&'static str], start_ts: u64) -> Prewrite {
     prewrite
 }
 
-fn status(primary: &'static str, start_ts: u64) -> CheckTxnStatus {
+pub(crate) fn status(primary: &'static str, start_ts: u64) -> CheckTxnStatus {
     CheckTxnStatus { primary: primary.into(), start_ts: Timestamp(start_ts), ..Default::default() }
 }
 
@@ -73,7 +84,7 @@ fn chunk(step: impl Into<Write>) -> Chunk {
 }
 
 #[track_caller]
-fn error(response: &txn::Response) -> &KeyError {
+pub(crate) fn error(response: &txn::Response) -> &KeyError {
     let txn::Response::Failed(errors) = response else { panic!("{response:?}") };
     &errors[0]
 }
@@ -87,20 +98,20 @@ fn commit_ts(response: &txn::Response) -> Timestamp {
 }
 
 /// Three stores with one region, whose leader chooses commit timestamps.
-struct World {
-    cluster: Cluster,
-    leader: u64,
+pub(crate) struct World {
+    pub(crate) cluster: Cluster,
+    pub(crate) leader: u64,
 }
 
 impl World {
-    fn new(engine: NewEngine) -> World {
+    pub(crate) fn new(engine: NewEngine) -> World {
         let mut cluster = Cluster::open_on(engine, 1, ReadMode::Quorum, Some(UNLIMITED));
         cluster.timestamp = Some(100);
         cluster.until("its leader has a timestamp", |cluster| cluster.timestamp.is_none());
         World { leader: cluster.leader(1), cluster }
     }
 
-    fn send(&mut self, step: impl Into<Write>) -> u64 {
+    pub(crate) fn send(&mut self, step: impl Into<Write>) -> u64 {
         self.cluster.ask(self.leader, chunk(step))
     }
 
@@ -118,7 +129,7 @@ impl World {
 
     /// Returns the response to a step that needs no tick.
     #[track_caller]
-    fn run(&mut self, step: impl Into<Write>) -> txn::Response {
+    pub(crate) fn run(&mut self, step: impl Into<Write>) -> txn::Response {
         let call = self.send(step);
         self.response(call).unwrap()
     }
@@ -382,6 +393,13 @@ fn a_trial_on_another_thread_yields_to_a_write_of_its_key() {
     assert_eq!(world.response(call), Some(txn::Response::Done));
     world.run_held_reads();
     assert!(world.is_idle());
+}
+
+#[test]
+fn a_trial_on_cached_blocks_needs_no_other_thread() {
+    let mut world = World::new(cached_lsm);
+    world.cluster.held_reads = Some(Vec::new());
+    assert_eq!((world.run(lock(&["a"], 200)), world.proposed()), (txn::Response::Done, 0));
 }
 
 #[test]

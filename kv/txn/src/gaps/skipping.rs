@@ -58,6 +58,11 @@ impl View for Skipping {
         Box::new(parts.flat_map(move |part| self.view.iter(cf, part, direction)))
     }
 
+    fn iter_nowait(&self, cf: Cf, range: Range, direction: Direction) -> Pairs<'_> {
+        let parts = self.parts(cf, range, direction);
+        Box::new(parts.flat_map(move |part| self.view.iter_nowait(cf, part, direction)))
+    }
+
     fn keys(&self, cf: Cf, range: Range, direction: Direction) -> Entries<'_> {
         let parts = self.parts(cf, range, direction);
         Box::new(parts.flat_map(move |part| self.view.keys(cf, part, direction)))

@@ -49,8 +49,12 @@ impl Keys {
 
     /// Checks the first pairs of a scan, and returns its steps over deleted keys.
     fn scan(&self, seq: u64, model: &Model, direction: Direction, count: usize) -> u64 {
-        let mut scan =
-            Scan::new(&self.engine.shared, Cf::Lock, Range::all(), direction, seq).unwrap();
+        let mut scan = Scan::new(
+            &self.engine.shared,
+            crate::Walk::new(Cf::Lock, Range::all(), direction),
+            seq,
+        )
+        .unwrap();
         let pairs = std::iter::from_fn(|| scan.next(|merger| merger.value().unwrap()));
         let found: Vec<_> = pairs.take(count).map(Result::unwrap).collect();
         let all = model.iter().map(|(key, value)| (key.clone(), value.clone()));

@@ -11,11 +11,18 @@ use super::{Access, Table};
 use crate::folder::corrupt;
 use crate::{Direction, Result};
 
+/// The [`Access`] of a cursor to its blocks.
+#[derive(Clone, Debug)]
+pub(in super::super) struct Blocks {
+    pub(in super::super) cache: Option<Arc<Cache>>,
+    pub(in super::super) may_wait: bool,
+}
+
 /// A cursor. After an error it is not valid.
 #[derive(Debug)]
 pub(in super::super) struct TableCursor {
     table: Arc<Table>,
-    cache: Option<Arc<Cache>>,
+    blocks: Blocks,
     direction: Direction,
     /// Where it stands; `None` behind the last version.
     spot: Option<Spot>,
@@ -34,10 +41,10 @@ impl TableCursor {
     /// A cursor at the first version that is not before a key.
     pub(in super::super) fn forward(
         table: Arc<Table>,
-        cache: Option<Arc<Cache>>,
+        blocks: Blocks,
         start: &[u8],
     ) -> Result<TableCursor> {
-        let mut cursor = TableCursor { table, cache, direction: Direction::Forward, spot: None };
+        let mut cursor = TableCursor { table, blocks, direction: Direction::Forward, spot: None };
         let number = cursor.table.groups.search(start);
         if number < cursor.table.groups.len() {
             let group = cursor.group(number)?;
@@ -55,10 +62,10 @@ impl TableCursor {
     /// A cursor at the last version whose key is below `end`.
     pub(in super::super) fn backward(
         table: Arc<Table>,
-        cache: Option<Arc<Cache>>,
+        blocks: Blocks,
         end: Option<&[u8]>,
     ) -> Result<TableCursor> {
-        let mut cursor = TableCursor { table, cache, direction: Direction::Backward, spot: None };
+        let mut cursor = TableCursor { table, blocks, direction: Direction::Backward, spot: None };
         let groups = cursor.table.groups.len();
         let number = end.map_or(groups, |end| cursor.table.groups.search(end));
         if number == groups {
@@ -79,7 +86,8 @@ impl TableCursor {
     }
 
     fn access(&self) -> Access<'_> {
-        Access { cache: self.cache.as_deref(), may_wait: true, verifies: false }
+        let Blocks { cache, may_wait } = &self.blocks;
+        Access { cache: cache.as_deref(), may_wait: *may_wait, verifies: false }
     }
 
     fn group(&self, number: usize) -> Result<Arc<Group>> {
@@ -185,5 +193,9 @@ impl TableCursor {
 
     pub(in super::super) fn value(&self) -> Option<Bytes> {
         self.entries().value()
+    }
+
+    pub(in super::super) fn value_slice(&self) -> &[u8] {
+        self.entries().value_slice()
     }
 }

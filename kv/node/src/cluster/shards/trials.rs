@@ -212,6 +212,10 @@ fn may_change_nothing(view: &mut RoundView, chunk: &Chunk) -> bool {
         return false;
     }
     let Ok(view) = view.get() else { return false };
+    // Nearly all prewrites write, and here each of their keys would cost the raft thread a seek in every level.
+    if matches!(step, Step::Prewrite(_)) && !view.has_keys_in_memory() {
+        return false;
+    }
     match NoWait::run(view, |view| try_step(view, chunk)) {
         Some(tried) => tried.is_some_and(|it| it.changes_nothing),
         // Other steps usually write, and would only be delayed.
