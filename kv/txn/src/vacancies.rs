@@ -1,8 +1,14 @@
 //! A view for steps with many keys, which remembers where the engine has none: [`Vacancies`].
 //!
 //! A prewrite looks for a lock and for newer records of each key. New rows and the entries of a new index mostly lie side
-//! by side in a range without either, so one search for the next stored key answers the lookups of all keys before it.
+//! by side in a range without either, so one seek to the next stored key answers the lookups of all keys before it.
+//!
+//! A step takes its keys in order. If they are stored neighbours, as the rows of a large update and the locks of a commit
+//! are, the cursor of that seek steps from one to the next.
 
+mod cursor;
+
+use std::fmt;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -10,32 +16,49 @@ use engine::{Cf, Direction, Entries, Pairs, Range, Result, View};
 use parking_lot::Mutex;
 use proto::txn::Target;
 use proto::txn::keys::encode_key;
+use self_cell::self_cell;
 
 use crate::keys::after_versions;
+use cursor::Cursor;
 
 /// Number of keys from which a step gets such a view.
 const KEYS_MIN: usize = 16;
 
-/// A search costs this much credit, and a lookup that it has saved earns as much. Any other lookup earns 1, so that
-/// scattered keys cause few searches in vain.
-const SEARCH_COST: u32 = 16;
-const CREDIT_MAX: u32 = 8 * SEARCH_COST;
+/// A seek costs this much credit, and a lookup that it has saved earns as much. Any other lookup earns 1, so that
+/// scattered keys cause few seeks in vain.
+const SEEK_COST: u32 = 16;
+const CREDIT_MAX: u32 = 8 * SEEK_COST;
+
+/// After this many lookups in a row that the cursor has not reached, it tries only one in [`RETRY_EVERY`].
+const MISSES_MAX: u32 = 4;
+const RETRY_EVERY: u32 = 32;
+
+/// Those of locks and of records; `None` once the cursor has failed.
+type Families<'a> = [Mutex<Option<Family<'a>>>; 2];
+
+self_cell!(
+    struct Searched {
+        owner: Arc<dyn View>,
+
+        #[not_covariant]
+        dependent: Families,
+    }
+);
 
 /// Returns the same as the view below it.
-#[derive(Debug)]
-pub(crate) struct Vacancies {
-    view: Arc<dyn View>,
+pub(crate) struct Vacancies(Searched);
+
+/// The search in one column family.
+struct Family<'a> {
+    view: &'a dyn View,
+    cf: Cf,
     /// The engine's key after the last one of the step.
     end: Bytes,
-    /// By [`Cf::index`].
-    families: Mutex<[Family; Cf::ALL.len()]>,
-}
-
-#[derive(Debug)]
-struct Family {
     /// Ranges without a key, sorted by their start.
     vacant: Vec<std::ops::Range<Bytes>>,
+    cursor: Option<Cursor<'a>>,
     credit: u32,
+    misses: u32,
 }
 
 impl Vacancies {
@@ -43,63 +66,115 @@ impl Vacancies {
     pub(crate) fn for_keys(view: &Arc<dyn View>, keys: &Target<'_>) -> Option<Vacancies> {
         let Target::Keys(keys) = keys else { return None };
         let last = keys.iter().filter(|_| keys.len() >= KEYS_MIN).max()?;
-        let families = std::array::from_fn(|_| Family { vacant: Vec::new(), credit: CREDIT_MAX });
-        let (end, families) = (after_versions(&encode_key(last)), Mutex::new(families));
-        Some(Vacancies { view: Arc::clone(view), end, families })
+        let end = after_versions(&encode_key(last));
+        Some(Vacancies(Searched::new(Arc::clone(view), |view| {
+            [Cf::Lock, Cf::Write].map(|cf| Mutex::new(Some(Family::new(&**view, cf, end.clone()))))
+        })))
     }
 
-    /// Whether the keys from `start` on are known to be absent up to a bound that `reaches` accepts. A search costs no more
-    /// than an iteration that it replaces.
-    fn is_vacant(
+    /// Puts a lookup to the search of its family. `None` means that the view below must answer.
+    fn ask<T>(
         &self,
         cf: Cf,
-        start: &[u8],
-        iterates: bool,
-        reaches: impl Fn(&[u8]) -> bool,
-    ) -> bool {
-        let family = &mut self.families.lock()[cf.index()];
-        let after = family.vacant.partition_point(|it| it.start <= start);
-        let known = family.vacant[..after].last().filter(|it| it.end >= start);
-        let is_vacant = known.is_some_and(|it| reaches(&it.end));
-        let may_search = known.is_none() && family.credit >= SEARCH_COST && self.end > start;
-        if may_search && let Some(vacant) = self.search(cf, Bytes::copy_from_slice(start)) {
-            let is_vacant = reaches(&vacant.end);
-            family.credit -= if is_vacant && iterates { 0 } else { SEARCH_COST };
-            family.vacant.insert(after, vacant);
-            return is_vacant;
-        }
-        family.credit = CREDIT_MAX.min(family.credit + if is_vacant { SEARCH_COST } else { 1 });
-        is_vacant
+        lookup: impl FnOnce(&mut Family<'_>) -> Result<Option<T>>,
+    ) -> Option<T> {
+        self.0.with_dependent(|_, [locks, records]| {
+            let mut slot = match cf {
+                Cf::Lock => locks.lock(),
+                Cf::Write => records.lock(),
+                _ => return None,
+            };
+            let family = slot.as_mut()?;
+            let Ok(answer) = lookup(family) else {
+                *slot = None;
+                return None;
+            };
+            family.credit =
+                CREDIT_MAX.min(family.credit + if answer.is_some() { SEEK_COST } else { 1 });
+            answer
+        })
+    }
+}
+
+impl<'a> Family<'a> {
+    fn new(view: &'a dyn View, cf: Cf, end: Bytes) -> Family<'a> {
+        Family { view, cf, end, vacant: Vec::new(), cursor: None, credit: CREDIT_MAX, misses: 0 }
     }
 
-    /// Returns the range from a key to the next stored one.
-    ///
-    /// It asks only an index in memory. On disk the search could step over any number of tombstones, and fail on
-    /// damaged data that the step does not need.
-    fn search(&self, cf: Cf, start: Bytes) -> Option<std::ops::Range<Bytes>> {
-        let range = Range::new(start.clone(), self.end.clone());
-        let next = self.view.indexed_sizes(cf, range, Direction::Forward)?.next();
-        Some(start..next.transpose().ok()?.map_or_else(|| self.end.clone(), |(key, _)| key))
+    /// Returns the value or the absence of a key, if it can tell.
+    fn get(&mut self, key: &[u8]) -> Result<Option<Option<Bytes>>> {
+        // Finding a record absent costs less than the steps to it, and much less than a seek.
+        if self.cf == Cf::Write {
+            self.cursor = None;
+        }
+        if self.bound(key, 4 * SEEK_COST)?.is_some_and(|bound| key < bound) {
+            return Ok(Some(None));
+        }
+        let cursor = self.cursor.as_ref().filter(|it| it.key == key);
+        Ok(cursor.and_then(|it| it.value.clone()).map(Some))
+    }
+
+    /// Returns a key before which nothing is stored from `start` on; `None` if that takes a seek that it cannot afford.
+    fn bound(&mut self, start: &[u8], seek_cost: u32) -> Result<Option<&[u8]>> {
+        let after = match self.vacant.last() {
+            Some(last) if last.start <= start => self.vacant.len(),
+            _ => self.vacant.partition_point(|it| it.start <= start),
+        };
+        if self.vacant[..after].last().is_some_and(|it| it.end >= start) {
+            return Ok(Some(&self.vacant[after - 1].end));
+        }
+        if self.end <= start {
+            return Ok(None);
+        }
+        let steps = self.misses < MISSES_MAX || self.misses.is_multiple_of(RETRY_EVERY);
+        let cursor = self.cursor.as_mut().filter(|_| steps);
+        let is_reached = cursor.map_or(Ok(false), |it| it.approach(start))?;
+        if !is_reached && self.credit < seek_cost {
+            self.cursor = None;
+            return Ok(None);
+        }
+        let start = Bytes::copy_from_slice(start);
+        let cursor = match &mut self.cursor {
+            Some(cursor) if is_reached => {
+                self.misses = 0;
+                cursor
+            }
+            old => {
+                // Without an old cursor, the keys may have become neighbours unnoticed.
+                self.misses = if old.is_some() { self.misses + 1 } else { 0 };
+                self.credit -= seek_cost;
+                old.insert(Cursor::seek(self.view, self.cf, &start, &self.end)?)
+            }
+        };
+        self.vacant.insert(after, start..cursor.key.clone());
+        Ok(Some(&self.vacant[after].end))
+    }
+}
+
+impl fmt::Debug for Vacancies {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("Vacancies").field(self.0.borrow_owner()).finish()
     }
 }
 
 impl View for Vacancies {
     fn get(&self, cf: Cf, key: &[u8]) -> Result<Option<Bytes>> {
-        match self.is_vacant(cf, key, false, |bound| key < bound) {
-            true => Ok(None),
-            false => self.view.get(cf, key),
-        }
+        let known = self.ask(cf, |family| family.get(key));
+        known.map_or_else(|| self.0.borrow_owner().get(cf, key), Ok)
     }
 
     fn iter(&self, cf: Cf, range: Range, direction: Direction) -> Pairs<'_> {
-        let reaches = |bound: &[u8]| range.end.as_ref().is_some_and(|end| *end <= bound);
-        match self.is_vacant(cf, &range.start, true, reaches) {
-            true => Box::new(std::iter::empty()),
-            false => self.view.iter(cf, range, direction),
+        let vacant = self.ask(cf, |family| {
+            let bound = family.bound(&range.start, SEEK_COST)?;
+            Ok(range.end.as_deref().zip(bound).is_some_and(|(end, it)| end <= it).then_some(()))
+        });
+        match vacant {
+            Some(()) => Box::new(std::iter::empty()),
+            None => self.0.borrow_owner().iter(cf, range, direction),
         }
     }
 
     fn keys(&self, cf: Cf, range: Range, direction: Direction) -> Entries<'_> {
-        self.view.keys(cf, range, direction)
+        self.0.borrow_owner().keys(cf, range, direction)
     }
 }

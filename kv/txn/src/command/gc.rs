@@ -11,82 +11,118 @@
 //! no record, but only once everything below it is gone.
 
 use bytes::Bytes;
-use engine::{Cf, Direction, Range};
+use engine::{Batch, Cf, Direction, Next, Range, Visitor, Walk};
 use proto::txn::{RecordKind, Response, Timestamp};
 
 use crate::error::Result;
-use crate::keys::{invalid, split_version, user_key, version_key};
+use crate::keys::{TIMESTAMP_BYTES, invalid, user_key, version_key};
 use crate::mvcc::MvccTxn;
 use crate::record::Record;
+
+/// A pass over records. It borrows them, since most of them stay.
+struct Pass<'a> {
+    batch: &'a mut Batch,
+    limit: u32,
+    safe_point: Timestamp,
+    /// The numbers of versions that it has looked at and removed.
+    seen: u32,
+    removed: u32,
+    key: Key,
+}
 
 /// Progress at one key.
 #[derive(Default)]
 struct Key {
-    encoded: Bytes,
+    encoded: Vec<u8>,
     /// Whether the newest put or removal up to the safe point was found.
     is_covered: bool,
     /// That one, if it is a removal.
     tombstone: Option<Bytes>,
 }
 
+/// The reason for which a walk stops before the end of its range.
+enum Stop {
+    /// The next part goes on at the present key.
+    Limit,
+    /// The present key has many versions after the safe point, which a seek skips.
+    Seek,
+}
+
 /// Removes old versions. It ends when it has looked at `limit` versions and the next key begins, or when it
 /// has removed as many: so every part gets further, however many versions a key has.
 pub(super) fn collect(
     txn: &mut MvccTxn<'_>,
-    range: Range,
+    mut range: Range,
     limit: u32,
     safe_point: Timestamp,
 ) -> Result<Response> {
-    let (mut key, mut removed) = (Key::default(), 0);
-    let (view, end) = (txn.reader.view, range.end.clone());
-    let mut records = view.iter(Cf::Write, range, Direction::Forward);
-    for count in 0.. {
-        let Some((version, bytes)) = records.next().transpose()? else { break };
-        let (encoded, ts) = split_version(&version)?;
-        let is_new = encoded != key.encoded;
-        if is_new {
-            let done = std::mem::replace(&mut key, Key { encoded, ..Key::default() });
-            remove_tombstone(txn, done);
-        }
-        if is_new && count >= limit as usize || removed >= limit {
+    let (view, batch) = (txn.reader.view, &mut txn.batch);
+    let mut pass = Pass { batch, limit, safe_point, seen: 0, removed: 0, key: Key::default() };
+    loop {
+        let mut stop = Ok(None);
+        let mut visit = |version: &[u8], record: &[u8]| {
+            stop = pass.visit(version, record);
+            if matches!(stop, Ok(None)) { Next::Pair } else { Next::Stop }
+        };
+        let walk = Walk::new(Cf::Write, range.clone(), Direction::Forward);
+        view.walk(walk, &mut Visitor::new(&mut visit))?;
+        match stop? {
+            Some(Stop::Seek) => {
+                range.start = version_key(&user_key(&pass.key.encoded)?, safe_point)
+            }
             // The tombstone of a key with older versions is left for the next part.
-            return Ok(Response::Next(Some(user_key(&key.encoded)?)));
+            Some(Stop::Limit) => return Ok(Response::Next(Some(user_key(&pass.key.encoded)?))),
+            None => {
+                pass.end_key();
+                return Ok(Response::Next(None));
+            }
+        }
+    }
+}
+
+impl Pass<'_> {
+    fn visit(&mut self, version: &[u8], record: &[u8]) -> engine::Result<Option<Stop>> {
+        let split = version.split_last_chunk::<TIMESTAMP_BYTES>();
+        let (encoded, inverted) = split.ok_or_else(|| invalid("a key has no timestamp"))?;
+        let (ts, is_new) = (Timestamp(!u64::from_be_bytes(*inverted)), encoded != self.key.encoded);
+        if is_new {
+            self.end_key();
+            encoded.clone_into(&mut self.key.encoded);
+        }
+        let (is_spent, safe_point, key) = (self.seen >= self.limit, self.safe_point, &mut self.key);
+        self.seen = self.seen.saturating_add(1);
+        if is_new && is_spent || self.removed >= self.limit {
+            return Ok(Some(Stop::Limit));
         }
         if ts > safe_point {
             // Beyond the limit the count no longer matters, so replicas of a release that does not seek end alike.
-            if count >= limit as usize {
-                let start = version_key(&user_key(&key.encoded)?, safe_point);
-                records =
-                    view.iter(Cf::Write, Range { start, end: end.clone() }, Direction::Forward);
-            }
-            continue;
+            return Ok(is_spent.then_some(Stop::Seek));
         }
-        let record = Record::decode(&bytes).ok_or_else(|| invalid("a record"))?;
+        let (record, short_value) = Record::parse(record).ok_or_else(|| invalid("a record"))?;
         let is_newest = !key.is_covered && record.is_visible();
         key.is_covered |= is_newest;
-        if ts == safe_point {
-            // A transaction that began then may go on. If it was rolled back, this record tells it.
-            continue;
+        // A transaction that began at the safe point may go on. If it was rolled back, this record tells it.
+        if ts == safe_point || is_newest && record.kind == RecordKind::Put {
+            return Ok(None);
         }
+        let version = Bytes::copy_from_slice(version);
         if is_newest {
-            if record.kind == RecordKind::Delete {
-                key.tombstone = Some(version);
-            }
-            continue;
+            key.tombstone = Some(version);
+            return Ok(None);
         }
-        removed += 1;
-        txn.batch.delete(Cf::Write, version);
-        if record.kind == RecordKind::Put && record.short_value.is_none() {
-            let value = version_key(&user_key(&key.encoded)?, record.start_ts);
-            txn.batch.delete(Cf::Default, value);
+        self.removed += 1;
+        self.batch.delete(Cf::Write, version);
+        if record.kind == RecordKind::Put && short_value.is_none() {
+            self.batch.delete(Cf::Default, version_key(&user_key(encoded)?, record.start_ts));
         }
+        Ok(None)
     }
-    remove_tombstone(txn, key);
-    Ok(Response::Next(None))
-}
 
-fn remove_tombstone(txn: &mut MvccTxn<'_>, key: Key) {
-    if let Some(version) = key.tombstone {
-        txn.batch.delete(Cf::Write, version);
+    /// Removes the tombstone of the present key, all of whose older versions are gone.
+    fn end_key(&mut self) {
+        self.key.is_covered = false;
+        if let Some(version) = self.key.tombstone.take() {
+            self.batch.delete(Cf::Write, version);
+        }
     }
 }

@@ -23,13 +23,21 @@ pub(super) fn lock(txn: &mut MvccTxn<'_>, request: &PessimisticLock) -> Result<R
             own => own,
         };
         let mut read_ts = request.for_update_ts;
+        // Most keys have no recent record, which one search shows instead of three.
+        let is_quiet = request.takes_newest
+            && txn
+                .reader
+                .records_since(key, read_ts.min(txn.start_ts))
+                .next()
+                .transpose()?
+                .is_none();
         // Once the transaction has ended on the key, this is a late copy of the request.
-        if request.takes_newest && txn.reader.record_of(key, txn.start_ts)?.is_none() {
+        if request.takes_newest && !is_quiet && txn.reader.record_of(key, txn.start_ts)?.is_none() {
             let newest = txn.reader.newest_record(key)?.map_or(read_ts, |(ts, _)| ts);
             read_ts = read_ts.max(newest);
             for_update_ts = for_update_ts.max(read_ts);
         }
-        if own.is_none() {
+        if own.is_none() && !is_quiet {
             check_conflict(txn, key, read_ts.max(txn.start_ts), ConflictReason::Pessimistic)?;
         }
         let needs_value = request.returns_values || request.only_if_exists || request.takes_newest;

@@ -11,13 +11,13 @@ use txn::{Command, execute, execute_on};
 
 use crate::store::{b, commit, lock, mutation, prewrite, put, rollback, ts};
 
-/// A view with an index in memory, which counts its searches.
+/// A view that counts its searches. It is all in memory, or else has only the first few pairs of each range there.
 #[derive(Debug)]
-struct Counted(Arc<dyn View>, AtomicUsize);
+struct Counted(Arc<dyn View>, AtomicUsize, Option<usize>);
 
 impl Counted {
-    fn of(engine: &Memory) -> Arc<Counted> {
-        Arc::new(Counted(engine.view().expect("it is in memory"), AtomicUsize::new(0)))
+    fn of(engine: &Memory, cached: Option<usize>) -> Arc<Counted> {
+        Arc::new(Counted(engine.view().expect("it is in memory"), AtomicUsize::new(0), cached))
     }
 
     fn searched(&self) -> &dyn View {
@@ -35,21 +35,35 @@ impl View for Counted {
         self.searched().iter(cf, range, direction)
     }
 
+    fn iter_nowait(&self, cf: Cf, range: Range, direction: Direction) -> Pairs<'_> {
+        let would_wait = Err(engine::Error::Invalid("it is on disk".to_owned()));
+        let pairs = self.iter(cf, range, direction);
+        match self.2 {
+            Some(cached) => Box::new(pairs.take(cached).chain([would_wait])),
+            None => pairs,
+        }
+    }
+
     fn keys(&self, cf: Cf, range: Range, direction: Direction) -> Entries<'_> {
         self.searched().keys(cf, range, direction)
     }
 
     fn indexed_sizes(&self, cf: Cf, range: Range, direction: Direction) -> Option<Sizes<'_>> {
-        Some(Box::new(self.keys(cf, range, direction).map(|key| Ok((key?, 0)))))
+        let keys = self.2.is_none().then(|| self.keys(cf, range, direction))?;
+        Some(Box::new(keys.map(|key| Ok((key?, 0)))))
     }
 }
 
-/// Applies a step, and checks that both ways of executing it agree. Returns its response and the number of searches.
+/// Applies a step, and checks that all ways of executing it agree. Returns its response and the number of searches.
 fn apply(engine: &Memory, write: impl Into<Write>) -> (Response, usize) {
     let (command, view) =
-        (Command { write: write.into(), max_read_ts: Some(ts(1)) }, Counted::of(engine));
+        (Command { write: write.into(), max_read_ts: Some(ts(1)) }, Counted::of(engine, None));
     let executed = execute_on(Arc::clone(&view) as _, &command).expect("it is in memory");
     assert_eq!(executed, execute(&*view.0, &command).expect("it is in memory"), "{command:?}");
+    for cached in [0, 3, 20] {
+        let on_disk = execute_on(Counted::of(engine, Some(cached)), &command);
+        assert_eq!(on_disk.expect("it may wait"), executed, "{cached} cached, {command:?}");
+    }
     engine.write(executed.batch, Durability::Never).expect("it is in memory");
     (executed.response, view.1.load(Ordering::Relaxed))
 }
@@ -69,17 +83,27 @@ fn a_run_of_new_keys_takes_one_search_in_each_family() {
     assert_eq!(apply(&engine, one_phase(10, &names((0..2000).step_by(2)))).1, 2);
     let (response, searches) = apply(&engine, one_phase(20, &names((1..2000).step_by(2))));
     assert_eq!(response, Response::Prewritten { min_commit_ts: None, commit_ts: Some(ts(21)) });
-    assert_eq!(searches, 1 + 1000, "between stored keys, each has its own");
+    assert_eq!(searches, 2, "between stored keys, the cursor steps on");
 }
 
 #[test]
-fn searches_in_vain_are_rare() {
+fn a_commit_reads_its_locks_in_one_pass() {
     let (engine, names) = (Memory::new(), names(0..1000));
     apply(&engine, Prewrite { mode: CommitMode::TwoPhase, ..one_phase(10, &names) });
     let names: Vec<&str> = names.iter().map(String::as_str).collect();
     let (response, searches) = apply(&engine, commit(10, 11, &names));
     assert_eq!(response, Response::Done);
-    assert!((1000..1100).contains(&searches), "{searches} for 1,000 locks");
+    assert_eq!(searches, 2);
+}
+
+#[test]
+fn searches_in_vain_are_rare() {
+    let (engine, scattered) = (Memory::new(), names((0..6000).step_by(20)));
+    apply(&engine, one_phase(10, &names(0..6000)));
+    let inserts = scattered.iter().map(|key| mutation(key, Op::Insert(b("new")))).collect();
+    // Each key takes three lookups: for newer records, for its value, and for an earlier commit of this transaction.
+    let searches = apply(&engine, prewrite(20, inserts)).1;
+    assert!(searches <= 1 + 3 * scattered.len() + scattered.len() / 10, "{searches}");
 }
 
 proptest! {
