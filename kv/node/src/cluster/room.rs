@@ -11,17 +11,23 @@
 //! writes in order, and retry them. Nothing that is pending was promised or answered. When space is
 //! available again, the store resumes without intervention.
 //!
+//! A transaction removes a key by adding a version. Such transactions, and the steps that end others, may therefore
+//! borrow half of the reserve.
+//!
 //! A cluster must not fill its own disks: a committed entry that finds no room holds up the removals behind it. So
 //! a leader counts the writes that the last measurement has not seen, and lets further ones wait for the next
 //! measurement if these may have used up the space above the reserve.
+
+mod need;
 
 use std::collections::BTreeMap;
 
 use proto::outcome::Shortage;
 use proto::peer::RegionId;
 
-use crate::raw::command::{Chunk, Command, Write};
+use crate::raw::command::Chunk;
 use crate::ready::RoomReport;
+use need::Need;
 
 /// Ticks between two measurements.
 pub(super) const MEASURE_TICKS: u64 = 10;
@@ -65,6 +71,8 @@ pub(super) struct Room {
     disk: (u64, u64),
     /// Free bytes above the reserve; `None` if they are unknown.
     spare_bytes: Option<u64>,
+    /// Free bytes above half of the reserve.
+    loan_bytes: u64,
     /// Bytes of proposed writes that the last measurement may not have seen, and the same for one in flight.
     promised_bytes: u64,
     next_promised_bytes: Option<u64>,
@@ -124,6 +132,7 @@ impl Room {
         let free = free.saturating_sub(report.unapplied_bytes);
         self.is_low = free < wanted;
         self.spare_bytes = Some(free.saturating_sub(reserve));
+        self.loan_bytes = free.saturating_sub(reserve / 2);
         self.promised_bytes = self.next_promised_bytes.take().unwrap_or(self.promised_bytes);
     }
 
@@ -227,13 +236,17 @@ impl Room {
     /// Decides whether a write to a led region may be proposed now, waits, or is refused.
     pub(super) fn admits(&self, region: RegionId, chunk: &Chunk, now: u64) -> WriteDecision {
         let Some(short) = &self.short else {
-            let waits = self.is_overbooked() && !frees_room(chunk);
+            let waits = self.is_overbooked() && Need::of(chunk) > Need::Nothing;
             return if waits { WriteDecision::Wait } else { WriteDecision::Admit };
         };
-        match short.of {
-            Shortage::Low if frees_room(chunk) => return WriteDecision::Admit,
+        match (short.of, Need::of(chunk)) {
+            (Shortage::Low, Need::Nothing) => return WriteDecision::Admit,
+            (Shortage::Low, Need::Passing) if self.loan_bytes > 0 => {
+                let waits = self.promised_bytes > self.loan_bytes;
+                return if waits { WriteDecision::Wait } else { WriteDecision::Admit };
+            }
             // A merge or a purge of the log may be about to give space back.
-            Shortage::Full if frees_room(chunk) && now < short.since + 2 * self.election_ticks => {
+            (Shortage::Full, Need::Nothing) if now < short.since + 2 * self.election_ticks => {
                 return WriteDecision::Wait;
             }
             _ => {}
@@ -255,27 +268,10 @@ pub(super) enum WriteDecision {
     Refuse(Shortage),
 }
 
-/// Whether a chunk takes no lasting space.
-fn frees_room(chunk: &Chunk) -> bool {
-    chunk.commands.iter().all(|command| {
-        match command {
-            Command::Read(_)
-            | Command::Write(
-                Write::Delete { .. }
-                | Write::GetDelete { .. }
-                | Write::DeleteRange { .. }
-                | Write::Expect { .. },
-            ) => true,
-            // Reads and removals over several regions take these steps.
-            Command::Write(Write::Hold(step)) => !step.adds_data(),
-            Command::Write(_) => false,
-        }
-    })
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::raw::command::Write;
 
     fn report(free: u64) -> RoomReport {
         RoomReport { disk: Some((500 << 20, free << 20)), unapplied_bytes: 0, log_is_full: false }

@@ -15,6 +15,7 @@
 //!
 //! The shards do not route. Whatever they cannot execute comes back as an [`Event`], and each job comes back once.
 
+mod collected;
 mod commit_ts;
 mod confirmed;
 mod deferred_locks;
@@ -60,7 +61,7 @@ use crate::raw::machine::RawMachine;
 use crate::read_task::{Grant, LookTask, TimedView};
 use crate::removals::Listener;
 
-pub(super) use self::commit_ts::{Leadership, read_ts};
+pub(super) use self::commit_ts::{Leadership, latest_timestamp, read_ts};
 
 /// The raft groups of a store.
 pub(super) type Regions = Store<RawMachine>;

@@ -5,6 +5,7 @@
 mod groups;
 mod heap;
 
+mod collected;
 mod commands;
 mod commit_ts;
 mod elsewhere;

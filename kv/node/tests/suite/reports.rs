@@ -126,3 +126,18 @@ fn a_split_at_many_keys_waits_for_enough_ids() {
     cluster.until("it is split", |it| it.raft(1).regions().len() > 1);
     assert_eq!(cluster.raft(1).regions().len(), 131);
 }
+
+/// The elements of a queue are such keys.
+#[test]
+fn keys_that_come_and_go_do_not_make_a_region_due() {
+    let mut cluster = Cluster::open(1, ReadMode::Quorum, Some(UNLIMITED));
+    cluster.until("it is led", |cluster| cluster.reports.len() == 1);
+    let (before, put) = (cluster.measurements, put_many(1, 100, 1));
+    let keys = put.commands.iter().flat_map(tinykv_node::Command::keys).map(|it| it.1).collect();
+    let delete = Chunk::from(vec![Write::Delete { cf: Cf::Default, keys }.into()]);
+    for _ in 0..20 {
+        [&put, &delete].into_iter().for_each(|it| _ = cluster.ask(1, it.clone()));
+        cluster.tick();
+    }
+    assert!(cluster.measurements - before <= 6, "{}", cluster.measurements - before);
+}

@@ -2,10 +2,12 @@
 
 use engine::Cf;
 use proto::peer::RegionId;
+use proto::txn::{self, CommitMode, Op, Prewrite, Timestamp};
 use raft::ReadMode;
 use tinykv_node::{Chunk, Report, RoomReport, Write, disk_reserve};
 
 use crate::cluster::{Cluster, STORES};
+use crate::trials::{World, commit, in_memory, lock, status};
 
 const DISK_BYTES: u64 = 30 << 20;
 
@@ -34,4 +36,43 @@ fn writes_that_outrun_the_measurements_wait_for_the_next_one() {
     cluster.node(leader).report(measurement(100_000));
     cluster.tick();
     assert_eq!(cluster.answers.values().flatten().count(), 11);
+}
+
+/// Whether a step is executed while every store has this percentage of its reserve free.
+fn is_executed(step: txn::Write, percent: u64) -> bool {
+    let mut world = World::new(in_memory);
+    world.run(Prewrite { mode: CommitMode::TwoPhase, ..commit(&["a"], 110) });
+    for store in STORES {
+        let disk = Some((DISK_BYTES, disk_reserve(DISK_BYTES) * percent / 100));
+        let report = RoomReport { disk, unapplied_bytes: 0, log_is_full: false };
+        world.cluster.node(store).report(Report::Room(report));
+    }
+    world.cluster.ticks(10);
+    let call = world.send(step);
+    world.cluster.until("it is answered", |it| it.answers.contains_key(&call));
+    world.cluster.answers[&call].is_ok()
+}
+
+#[test]
+fn transactions_can_make_room_on_a_short_disk() {
+    let (start, end, safe_point) = (bytes::Bytes::new(), None, Timestamp(105));
+    let (keys, start_ts, commit_ts) = (vec!["a".into()], Timestamp(110), Timestamp(120));
+    let mut delete = commit(&["b", "c"], 200);
+    delete.mutations[0].op = Op::Delete;
+    let cases = [
+        (txn::Write::DestroyRange { start: start.clone(), end: None }, [true, true]),
+        (txn::Write::CollectGarbage { start, end, limit: 10, safe_point }, [true, true]),
+        (txn::Write::Commit { keys, start_ts, commit_ts }, [true, false]),
+        (status("a", 110).into(), [true, false]),
+        (lock(&["b"], 200).into(), [true, false]),
+        (delete.into(), [true, false]),
+        (commit(&["b"], 200).into(), [false, false]),
+    ];
+    for (step, expected) in cases {
+        assert_eq!(
+            [90, 40].map(|percent| is_executed(step.clone(), percent)),
+            expected,
+            "{step:?}"
+        );
+    }
 }

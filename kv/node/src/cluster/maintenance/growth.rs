@@ -128,8 +128,9 @@ impl Growth {
         size.unmeasured += written;
         let Written { bytes, puts, deletes, ranges, .. } = size.unmeasured;
         let has_grown = bytes * CHANGE_PART >= limits.bytes || puts * CHANGE_PART >= limits.keys;
+        // A queue deletes what it has just put.
         let has_shrunk = ranges > 0 && !size.has_small_ranges
-            || deletes >= REMOVED_KEYS_MIN.max(size.keys / CHANGE_PART);
+            || deletes.saturating_sub(puts) >= REMOVED_KEYS_MIN.max(size.keys / CHANGE_PART);
         if has_grown || has_shrunk {
             self.due.insert(region);
         } else if written != Written::default() && !std::mem::replace(&mut size.is_stale, true) {

@@ -11,10 +11,10 @@
 //! A report counts only until the next tick, so a false one does not turn the check off.
 
 use proto::outcome::RequestError;
-use proto::txn::{ReadPoint, Timestamp, Write as Step};
+use proto::txn::Timestamp;
 
 use crate::cluster::job::{Job, Work};
-use crate::raw::command::{Command, Read, Write};
+use crate::cluster::shards::latest_timestamp;
 
 /// The bound of the timestamps that a store accepts, and the jobs that wait for a later one.
 #[derive(Debug)]
@@ -112,32 +112,4 @@ fn in_future(latest: Timestamp, bound: Timestamp) -> RequestError {
         "the timestamp {latest} is in the future: the scheduler is at {bound}. Take timestamps from \
          the scheduler of this cluster"
     ))
-}
-
-/// Returns the latest timestamp of a command that it stores, or that moves later commits.
-fn latest_timestamp(command: &Command) -> Timestamp {
-    let step = match command {
-        Command::Read(Read::Txn(read)) => return read.read_ts(),
-        Command::Write(Write::Txn(command)) => &command.write,
-        _ => return Timestamp::default(),
-    };
-    // Clients ask for a commit just after a timestamp that they have.
-    let before = |ts: Timestamp| Timestamp(ts.0.saturating_sub(1));
-    match step {
-        Step::Prewrite(it) => it.start_ts.max(it.for_update_ts).max(before(it.min_commit_ts)),
-        Step::PessimisticLock(it) => it.start_ts.max(it.for_update_ts),
-        Step::CheckTxnStatus(it) if it.caller_ts == ReadPoint::LATEST => it.start_ts,
-        Step::CheckTxnStatus(it) => it.start_ts.max(it.caller_ts),
-        Step::Commit { start_ts, commit_ts, .. } => *start_ts.max(commit_ts),
-        Step::ResolveLocks { txns, .. } => {
-            txns.iter().filter_map(|it| it.1).max().unwrap_or_default()
-        }
-        Step::Rollback { start_ts, .. }
-        | Step::Cleanup { start_ts, .. }
-        | Step::CheckSecondaryLocks { start_ts, .. } => *start_ts,
-        Step::CollectGarbage { safe_point, .. } => *safe_point,
-        Step::Heartbeat { .. } | Step::PessimisticRollback { .. } | Step::DestroyRange { .. } => {
-            Timestamp::default()
-        }
-    }
 }

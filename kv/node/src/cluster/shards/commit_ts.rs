@@ -24,7 +24,7 @@ use std::sync::Arc;
 
 use mark::mark;
 use proto::peer::RegionId;
-use proto::txn::{CommitMode, Timestamp, Write as Step};
+use proto::txn::{CommitMode, ReadPoint, Timestamp, Write as Step};
 use raft::{Index, Term};
 
 use super::Regions;
@@ -67,6 +67,11 @@ impl CommitTimestamps {
     pub(super) fn learn(&mut self, ts: Timestamp, during: Vec<Leadership>) {
         self.read_at(ts);
         self.known.extend(during.into_iter().map(|it| (it.0, it)));
+    }
+
+    /// Returns a timestamp after all reads so far, and after the commits of earlier leaders, if it knows one.
+    pub(super) fn after_reads(&self, leadership: Leadership) -> Option<Timestamp> {
+        (self.known.get(&leadership.0) == Some(&leadership)).then(|| self.max_read_ts.next())
     }
 
     /// Whether the reads before a leadership are known. If not, a timestamp is requested.
@@ -201,6 +206,34 @@ pub(in crate::cluster) fn read_ts(chunk: &Chunk) -> Timestamp {
         _ => Timestamp::default(),
     };
     chunk.commands.iter().map(read_ts).max().unwrap_or_default()
+}
+
+/// Returns the latest timestamp of a command that it stores, or that moves later commits.
+pub(in crate::cluster) fn latest_timestamp(command: &Command) -> Timestamp {
+    let step = match command {
+        Command::Read(Read::Txn(read)) => return read.read_ts(),
+        Command::Write(Write::Txn(command)) => &command.write,
+        _ => return Timestamp::default(),
+    };
+    // Clients ask for a commit just after a timestamp that they have.
+    let before = |ts: Timestamp| Timestamp(ts.0.saturating_sub(1));
+    match step {
+        Step::Prewrite(it) => it.start_ts.max(it.for_update_ts).max(before(it.min_commit_ts)),
+        Step::PessimisticLock(it) => it.start_ts.max(it.for_update_ts),
+        Step::CheckTxnStatus(it) if it.caller_ts == ReadPoint::LATEST => it.start_ts,
+        Step::CheckTxnStatus(it) => it.start_ts.max(it.caller_ts),
+        Step::Commit { start_ts, commit_ts, .. } => *start_ts.max(commit_ts),
+        Step::ResolveLocks { txns, .. } => {
+            txns.iter().filter_map(|it| it.1).max().unwrap_or_default()
+        }
+        Step::Rollback { start_ts, .. }
+        | Step::Cleanup { start_ts, .. }
+        | Step::CheckSecondaryLocks { start_ts, .. } => *start_ts,
+        Step::CollectGarbage { safe_point, .. } => *safe_point,
+        Step::Heartbeat { .. } | Step::PessimisticRollback { .. } | Step::DestroyRange { .. } => {
+            Timestamp::default()
+        }
+    }
 }
 
 /// Whether a command is a prewrite whose region may choose the commit timestamp.

@@ -14,6 +14,7 @@ use proto::peer::{RegionError, RegionId};
 use proto::txn::{Target as Keys, WaitFor};
 use raftstore::Proposal;
 
+use super::collected::Collected;
 use super::commit_ts::leadership;
 use super::deferred_locks::DeferredLocks;
 use super::hold_queue::Waiter;
@@ -50,6 +51,7 @@ pub(super) struct Writes<R> {
     pending_steps: PendingSteps,
     trials: Trials<R>,
     deferred: DeferredLocks,
+    collected: Collected,
 }
 
 impl<R> Default for Writes<R> {
@@ -65,6 +67,7 @@ impl<R> Default for Writes<R> {
             pending_steps: PendingSteps::default(),
             trials: Trials::default(),
             deferred: DeferredLocks::default(),
+            collected: Collected::default(),
         }
     }
 }
@@ -221,6 +224,8 @@ impl<R> Writes<R> {
             None => involves_watches(chunk).then(|| Arc::new(without_watches(chunk))),
         };
         let chunk = plain.as_ref().unwrap_or(chunk);
+        let narrowed = self.collected.proposes(core, tag, chunk, region);
+        let chunk = narrowed.as_ref().unwrap_or(chunk);
         let has_reads = chunk.commands.iter().any(Command::is_read);
         self.pending_holds.proposes(tag, chunk, region);
         self.pending_steps.proposes(tag, chunk, region);
@@ -282,6 +287,7 @@ impl<R> Writes<R> {
                 let store = core.regions.id();
                 let new_stamp = || Stamp { store, job: core.tags.next() };
                 self.watching.executed(write.job.arrival, &write.chunk, &mut responses, new_stamp);
+                self.collected.executed(tag, write.target.region, &responses);
                 self.answer(core, write, responses);
             }
             Err(error) => {
@@ -391,6 +397,7 @@ impl<R> Writes<R> {
 
     pub(super) fn leader_changed(&mut self, regions: &Regions, region: RegionId) {
         self.pending_holds.note_unapplied(regions, region);
+        self.collected.forget(region);
     }
 
     /// Notes that entries were applied.
