@@ -84,6 +84,8 @@ pub struct Transaction {
     allows_memory_locks: bool,
     /// See [`Transaction::order_by_start`].
     is_ordered_by_start: bool,
+    /// See [`Transaction::extend_lease_only_if`].
+    lease_condition: Option<(Bytes, Bytes)>,
     /// The [clock](Cluster::clock) just before its start.
     begun: Option<Duration>,
     _versions: Option<crate::open_transactions::VersionHold>,
@@ -196,6 +198,7 @@ impl Transactions {
             lock_wait,
             allows_memory_locks: false,
             is_ordered_by_start: false,
+            lease_condition: None,
             begun,
         })
     }

@@ -1,8 +1,8 @@
 """Statements of applications on three stores, beside one MariaDB: `make bench-sql-apps`.
 
 The first table has the time of queries that ORMs write, whose results must agree. The second has the rate of sessions
-that want the same rows, and the third that of a purge. ROWS, THREADS, TIME and RUNS set the load.
-MariaDB takes the port PORT."""
+that want the same rows, and the last ones those of a purge and of a migration. ROWS, THREADS, TIME and RUNS set
+the load. MariaDB takes the port PORT."""
 
 import os
 import pathlib
@@ -50,6 +50,14 @@ QUERIES = {
     "OR user = u.id AND org = 2 AND total > 990",
 }
 PATTERNS = ["counter", "upsert", "for_update", "transfer", "children", "queue"]
+MIGRATION = [
+    "CREATE TABLE notes (id INT PRIMARY KEY, user INT, FOREIGN KEY (user) REFERENCES users (id))",
+    "ALTER TABLE notes ADD title VARCHAR(80)",
+    "CREATE INDEX title ON notes (title)",
+    "ALTER TABLE notes MODIFY title VARCHAR(40) NOT NULL",
+    "TRUNCATE notes",
+    "DROP TABLE notes",
+]
 
 
 def inserts(table: str, rows: Sequence[tuple[object, ...]]) -> Iterator[str]:
@@ -103,6 +111,15 @@ def purge(system: System) -> float:
         return ROWS / (time.perf_counter() - start)
 
 
+def migrate(system: System) -> float:
+    """Changes the schema of an empty table, as a test suite does. Returns the statements per second."""
+    with connect(system) as db:
+        start, statements = time.perf_counter(), MIGRATION * 5 * RUNS
+        for statement in statements:
+            query(db, statement)
+        return len(statements) / (time.perf_counter() - start)
+
+
 def heading(unit: str) -> None:
     print(f"\n{unit}\n{'tinysql':>10}{'MariaDB':>10}{'ratio':>10}")
 
@@ -134,6 +151,9 @@ def main() -> None:
         heading("rows per second")
         ours, theirs = map(purge, systems)
         report("A purge in batches", "DELETE ... LIMIT 100", "ops-per-second", ours, theirs)
+        heading("statements per second")
+        ours, theirs = map(migrate, systems)
+        report("A migration", "changes of an empty table", "ops-per-second", ours, theirs)
 
 
 if __name__ == "__main__":

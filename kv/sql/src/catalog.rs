@@ -25,6 +25,7 @@ use std::fmt;
 use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
+use client::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use crate::datum::Collation;
@@ -57,6 +58,8 @@ pub(crate) struct Catalog {
     pub(crate) users: BTreeMap<String, User>,
     /// Prefixes of dropped tables and indexes whose keys are still to be deleted.
     pub(crate) garbage: BTreeSet<Vec<u8>>,
+    /// `None` in a cluster from version 0.1.0, whose servers would not respect a claim.
+    pub(crate) lessee: Option<Lessee>,
     /// Derived from the tables when it is first needed.
     references: OnceLock<Arc<References>>,
 }
@@ -106,6 +109,16 @@ pub(crate) enum Object {
     View(View),
     User(User),
     Garbage(Vec<u8>),
+    Lessee(Lessee),
+}
+
+/// The servers that may take a lease on the catalog.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum Lessee {
+    Any,
+    /// From this timestamp on, only the server that has made the claim.
+    Claimant(Timestamp),
 }
 
 impl Object {
@@ -120,6 +133,7 @@ impl Object {
             ),
             Object::User(user) => format!("{OBJECT_PREFIX}user/{}", user.name),
             Object::Garbage(prefix) => format!("{OBJECT_PREFIX}garbage/{}", hex::encode(prefix)),
+            Object::Lessee(_) => format!("{OBJECT_PREFIX}lessee"),
         }
         .into()
     }
@@ -164,6 +178,7 @@ impl Catalog {
             Object::View(view) => drop(self.views.insert(view.name.clone(), view)),
             Object::User(user) => drop(self.users.insert(user.name.clone(), user)),
             Object::Garbage(prefix) => drop(self.garbage.insert(prefix)),
+            Object::Lessee(lessee) => self.lessee = Some(lessee),
         }
         Ok(())
     }

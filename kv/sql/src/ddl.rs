@@ -16,6 +16,7 @@ pub(crate) mod cleanup;
 mod create;
 mod entries;
 mod expressions;
+mod garbage;
 mod temporary;
 mod view;
 
@@ -35,6 +36,7 @@ use references::{Transition, cannot_drop, cannot_truncate, require_childless};
 
 pub(crate) use edit::Editor;
 pub(crate) use entries::check_table;
+pub(crate) use garbage::Garbage;
 
 /// Executes one statement that changes the catalog.
 pub(crate) struct Ddl<'a> {

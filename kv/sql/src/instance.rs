@@ -12,7 +12,7 @@ use client::Cluster;
 use tokio::runtime::Handle;
 
 use crate::catalog::{Password, ROOT, User};
-use crate::ddl::{Editor, cleanup};
+use crate::ddl::{Editor, Garbage, cleanup};
 use crate::error::public::Result;
 use crate::store::{Interrupt, Isolation, Store, TxnOptions};
 
@@ -54,6 +54,7 @@ pub struct Instance {
     pub(crate) started: Instant,
     /// Raised when the server begins to stop.
     pub(crate) stopping: Interrupt,
+    garbage: Garbage,
     is_protected: AtomicBool,
     /// The initial `wait_timeout` of sessions in seconds; 0 for the default of MySQL.
     idle_seconds: AtomicU64,
@@ -79,6 +80,7 @@ impl Instance {
             statements: Statements::default(),
             started: Instant::now(),
             stopping: Interrupt::default(),
+            garbage: Garbage::default(),
             is_protected: AtomicBool::new(true),
             idle_seconds: AtomicU64::new(0),
         };
@@ -119,12 +121,15 @@ impl Instance {
         user.is_open_root() && self.is_protected.load(Ordering::Relaxed)
     }
 
-    /// Deletes the keys of dropped tables and indexes, and clears the schema changes of dead servers.
+    /// Deletes the keys of dropped tables and indexes, and clears the schema changes of dead servers. The keys of a large
+    /// one stay until the safe point has passed its drop.
     ///
     /// # Errors
     /// The cluster cannot be reached. It can be repeated at any time.
     pub fn clean_up(&self) -> Result<()> {
-        Ok(cleanup::run(&self.editor(Duration::from_millis(100), &self.stopping))?)
+        let editor = self.editor(Duration::from_millis(100), &self.stopping);
+        cleanup::run(&editor)?;
+        Ok(self.garbage.remove(&editor)?)
     }
 
     /// Reads the statistics that other servers have gathered, and analyzes the tables whose statistics the planner needs,

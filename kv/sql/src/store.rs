@@ -1,16 +1,6 @@
 //! The cluster as sessions use it: [`Store`], and transactions made of statements: [`Txn`].
 //!
 //! A session waits here, as a [fiber] or on a thread of its own, while a runtime does the IO.
-//!
-//! # The schema lease
-//!
-//! A server caches the catalog. A copy that was current at a timestamp may be used to read and to commit at
-//! timestamps up to [`LEASE_MS`] later; a commit after that reads the definitions of its tables again
-//! ([`client::Lease`]). So once a change is older than the lease, no server acts on the state before it, however
-//! slow that server is or whatever its clock says. Servers need not know of each other.
-//!
-//! Statements that take no timestamp measure the lease on the server's monotonic clock, and use three quarters of it:
-//! see [`Store::recent_catalog`]. Commits never rely on that.
 
 mod buffer;
 mod commit;
@@ -21,6 +11,7 @@ mod interrupt;
 mod local;
 mod named_locks;
 pub(crate) mod rows;
+mod schema;
 mod statistics;
 mod turns;
 mod txn;
@@ -32,8 +23,7 @@ use client::{Cluster, Timestamp, Transactions};
 use parking_lot::Mutex;
 use tokio::runtime::Handle;
 
-use crate::catalog::{self, Catalog};
-use crate::codec::range::KeyRange;
+use crate::catalog;
 use crate::error::{Kind, Result, error};
 use crate::fiber;
 use crate::spill::TempSpace;
@@ -45,23 +35,15 @@ pub(crate) use local::LocalRows;
 pub(crate) use named_locks::NamedLocks;
 pub(crate) use txn::{Isolation, Txn, TxnOptions};
 
-/// Duration of the schema lease in milliseconds. All servers of a cluster must have the same.
-const LEASE_MS: u64 = 200;
-
 /// Maximum number of attempts of a transaction that is retried automatically.
 const ATTEMPTS_MAX: usize = 16;
 
 /// A server's access to the cluster.
 pub(crate) struct Store {
     cluster: Arc<dyn Cluster>,
-    txns: Transactions,
+    pub(crate) txns: Transactions,
     runtime: Handle,
-    /// The newest known catalog, and a timestamp at which it was current.
-    schema: Mutex<(Arc<Catalog>, Timestamp)>,
-    /// Held by the session that renews the lease early.
-    renewal: Mutex<()>,
-    /// A time on the cluster's clock before which `schema` has missed no change.
-    confirmed: Mutex<Option<Duration>>,
+    schema: schema::Schema,
     counters: counter::Batches,
     stripes: Arc<guard::Stripes>,
     /// The keys that autocommit statements are writing.
@@ -79,9 +61,7 @@ impl Store {
             cluster,
             txns,
             runtime,
-            schema: Mutex::default(),
-            renewal: Mutex::default(),
-            confirmed: Mutex::default(),
+            schema: schema::Schema::default(),
             counters: Mutex::default(),
             stripes: Arc::default(),
             turns: Arc::default(),
@@ -96,6 +76,11 @@ impl Store {
         fiber::wait(&self.runtime, future)
     }
 
+    /// Waits for a future, unless interrupted.
+    pub(crate) fn wait<F: Future>(&self, interrupt: &Interrupt, future: F) -> Result<F::Output> {
+        interrupt.block_on(&self.runtime, future)
+    }
+
     /// Runs a task in the background.
     fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
         let _runtime = Handle::try_current().is_err().then(|| self.runtime.enter());
@@ -108,7 +93,7 @@ impl Store {
         interrupt: &Interrupt,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T> {
-        let output = interrupt.block_on(&self.runtime, self.runtime.spawn_blocking(work))?;
+        let output = self.wait(interrupt, self.runtime.spawn_blocking(work))?;
         output.map_err(|failure| error!(Internal, "A computation has failed: {failure}"))
     }
 
@@ -121,92 +106,9 @@ impl Store {
         self.txns.snapshot(self.txns.timestamp().await?).get(catalog::VERSION_KEY).await.map(drop)
     }
 
-    /// Returns the newest known catalog, however old it is.
-    pub(crate) fn cached_catalog(&self) -> Arc<Catalog> {
-        self.schema.lock().0.clone()
-    }
-
-    /// Returns a catalog whose lease covers a timestamp.
-    pub(crate) fn leased_catalog(&self, ts: Timestamp) -> Result<Arc<Catalog>> {
-        let (catalog, checked) = self.schema.lock().clone();
-        // Renewing early leaves commits the time to finish under the lease.
-        let renewal =
-            (ts > checked.after_ms(LEASE_MS / 4)).then(|| self.renewal.try_lock()).flatten();
-        if renewal.is_some() || ts > checked.after_ms(LEASE_MS) {
-            self.catalog_at(ts)
-        } else {
-            Ok(catalog)
-        }
-    }
-
-    /// Returns the catalog with all changes so far.
-    pub(crate) fn current_catalog(&self) -> Result<Arc<Catalog>> {
-        let asked = self.cluster.clock();
-        let catalog = self.catalog_at(self.timestamp()?)?;
-        let mut confirmed = self.confirmed.lock();
-        *confirmed = asked.max(*confirmed);
-        Ok(catalog)
-    }
-
-    /// Returns a catalog that has all changes whose statements have ended by now, with a timestamp at which it was
-    /// current. Under load that needs no request. `None` if there is no clock, or the cluster is too slow for it.
-    pub(crate) fn recent_catalog(&self) -> Result<Option<(Arc<Catalog>, Timestamp)>> {
-        let is_within = |quarters: u64| {
-            let age = self
-                .cluster
-                .clock()
-                .zip(*self.confirmed.lock())
-                .map(|(now, it)| now.saturating_sub(it));
-            age.is_some_and(|age| age < Duration::from_millis(LEASE_MS * quarters / 4))
-        };
-        if !is_within(1) && self.cluster.clock().is_some() {
-            let renewal = self.renewal.try_lock();
-            if renewal.is_some() || !is_within(3) {
-                self.current_catalog()?;
-            }
-        }
-        Ok(is_within(3).then(|| self.schema.lock().clone()))
-    }
-
-    /// Whether a catalog is still [recent](Store::recent_catalog).
-    pub(crate) fn is_recent(&self, catalog: &Catalog) -> Result<bool> {
-        Ok(self.recent_catalog()?.is_some_and(|(recent, _)| recent.version == catalog.version))
-    }
-
-    /// Returns the catalog as it is at a timestamp.
-    pub(crate) fn catalog_at(&self, ts: Timestamp) -> Result<Arc<Catalog>> {
-        let snapshot = self.txns.snapshot(ts);
-        let version = catalog::decode_counter(self.block_on(snapshot.get(catalog::VERSION_KEY))?)?;
-        let mut catalog = self.cached_catalog();
-        if catalog.version != version {
-            let KeyRange { start, end } = KeyRange::with_prefix(catalog::OBJECT_PREFIX.into());
-            let pairs = self.block_on(snapshot.scan(start, Some(end.into()), usize::MAX))?;
-            catalog =
-                Arc::new(Catalog::decode(version, pairs.into_iter().map(|it| it.1), &catalog)?);
-        }
-        let mut schema = self.schema.lock();
-        if schema.1 < ts {
-            *schema = (catalog.clone(), ts);
-        }
-        Ok(catalog)
-    }
-
-    /// Waits until every server must act on the changes of the catalog so far.
-    pub(crate) fn outlast_leases(&self) -> Result<()> {
-        let mut now = self.timestamp()?;
-        let end = now.after_ms(LEASE_MS);
-        while now <= end {
-            self.block_on(async {
-                self.cluster.sleep(Duration::from_millis(now.ms_until(end) + 5)).await
-            });
-            now = self.timestamp()?;
-        }
-        Ok(())
-    }
-
     /// Waits for a time, unless interrupted.
     pub(crate) fn sleep(&self, time: Duration, interrupt: &Interrupt) -> Result<()> {
-        interrupt.block_on(&self.runtime, async { tokio::time::sleep(time).await })
+        self.wait(interrupt, async { tokio::time::sleep(time).await })
     }
 
     /// Runs one writing statement as a transaction, and repeats it after conflicts.

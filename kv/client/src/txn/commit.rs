@@ -7,6 +7,7 @@ use proto::txn::{
     CommitMode, ConflictReason, KeyError, Mutation, Prewrite, Response, Timestamp, Write,
 };
 
+use super::lease::HeldLease;
 use super::locks::{KeepAlive, LOCK_TTL_MS, Patience, STEP_KEYS};
 use super::reads::ReadSet;
 use super::requests::{Transactions, failed, unexpected};
@@ -50,6 +51,7 @@ impl Transaction {
     pub async fn commit_under(mut self, lease: Option<Lease>) -> Result<Timestamp> {
         self.check_failure()?;
         self.check_unknown_locks(self.writes.keys())?;
+        let lease = lease.map(|it| self.hold(it));
         let (txns, start_ts) = (self.snapshot.txns().clone(), self.start_ts());
         // The prewrite detects conflicts on written keys; other reads are validated separately.
         let is_checked = |key: &Bytes| self.writes.get(key).is_some_and(|it| !it.is_locked);
@@ -75,7 +77,7 @@ impl Transaction {
             start_ts,
             for_update_ts: self.for_update_ts,
             // A region that would choose a later timestamp falls back to two phases.
-            max_commit_ts: lease.as_ref().map(Lease::expiry),
+            max_commit_ts: lease.as_ref().map(|it| it.expiry),
             ..Prewrite::default()
         };
         let is_young = self.is_ordered_by_start && self.age().is_some_and(|age| age < YOUNG);
@@ -247,12 +249,12 @@ impl Transactions {
         primary: &Bytes,
         start_ts: Timestamp,
         reads: Option<ReadSet>,
-        mut lease: Option<Lease>,
+        mut lease: Option<HeldLease>,
     ) -> Result<Timestamp> {
         let mut patience = Patience::new(None);
         loop {
             let commit_ts = self.timestamp().await?;
-            if let Some(lease) = lease.as_mut().filter(|lease| lease.expiry() < commit_ts) {
+            if let Some(lease) = lease.as_mut().filter(|lease| lease.expiry < commit_ts) {
                 lease.renew(self.snapshot(commit_ts), start_ts).await?;
             }
             if let Some(reads) = &reads {

@@ -12,6 +12,9 @@ use crate::error::{Cause, Error, Result};
 /// Number of versions that one request looks at.
 const VERSIONS: u32 = 4096;
 
+/// The keys of this many such requests are destroyed at once. bitcask visits each of them, while other writes wait.
+const PIECE_STEPS: u32 = 8;
+
 impl Transactions {
     /// See [`Client::collect_garbage`](crate::Client::collect_garbage).
     ///
@@ -20,23 +23,77 @@ impl Transactions {
     pub async fn collect_garbage(&self, safe_point: Timestamp) -> Result<Timestamp> {
         let service = ServiceSafePoint::COLLECTOR.to_owned();
         let held = ServiceSafePoint { service, safe_point, ttl_ms: u64::MAX };
-        let safe_point = match self.ask_scheduler(Request::HoldSafePoint(held)).await? {
-            SchedulerResponse::SafePoints(points) => points.safe_point,
-            _ => return Err(unexpected()),
-        };
+        let safe_point = self.safe_point(Request::HoldSafePoint(held)).await?;
+        self.collect(Bytes::new(), None, safe_point).await.map(|_| safe_point)
+    }
+
+    /// Removes the keys from `start` to before `end` with all their versions, without writing a version for each. No
+    /// transaction that begins at `unused_since` or later may use them. Returns `false`, and removes nothing, until the safe
+    /// point has reached that timestamp.
+    ///
+    /// # Errors
+    /// See [`Error`]. It needs the permissions of an administrator, and can be repeated at any time.
+    pub async fn destroy_unused(
+        &self,
+        start: Bytes,
+        end: Bytes,
+        unused_since: Timestamp,
+    ) -> Result<bool> {
+        if self.safe_point(Request::SafePoints).await? < unused_since {
+            return Ok(false);
+        }
+        // From then on its regions refuse older transactions, which would otherwise find the keys absent.
+        let bounds = self.collect(start.clone(), Some(&end), unused_since).await?;
+        // One of them may have committed its primary key here meanwhile.
+        self.resolve_all(unused_since).await?;
+        let mut start = start;
+        for end in bounds.into_iter().chain([end]) {
+            let part = |start| Write::DestroyRange { start, end: Some(end.clone()) };
+            self.step_through(start, part).await?;
+            start = end;
+        }
+        Ok(true)
+    }
+
+    async fn safe_point(&self, request: Request) -> Result<Timestamp> {
+        match self.ask_scheduler(request).await? {
+            SchedulerResponse::SafePoints(points) => Ok(points.safe_point),
+            _ => Err(unexpected()),
+        }
+    }
+
+    /// Removes the old versions of a range. Returns keys that divide it into pieces of a bounded size.
+    async fn collect(
+        &self,
+        start: Bytes,
+        end: Option<&Bytes>,
+        safe_point: Timestamp,
+    ) -> Result<Vec<Bytes>> {
         // Resolve locks first: the records that decide their outcome may be collected.
         self.resolve_all(safe_point).await?;
-        let mut start = Some(Bytes::new());
+        let part =
+            |start| Write::CollectGarbage { start, end: end.cloned(), limit: VERSIONS, safe_point };
+        self.step_through(start, part).await
+    }
+
+    /// Takes a step on a range again and again, each time from the key at which the last one has ended.
+    /// Returns one of these keys in [`PIECE_STEPS`].
+    async fn step_through(
+        &self,
+        start: Bytes,
+        part: impl Fn(Bytes) -> Write,
+    ) -> Result<Vec<Bytes>> {
+        let (mut start, mut steps, mut bounds) = (Some(start), 0, Vec::new());
         while let Some(first) = start {
-            let collect =
-                Write::CollectGarbage { start: first, end: None, limit: VERSIONS, safe_point };
-            start = match self.step(collect).await? {
+            start = match self.step(part(first)).await? {
                 Response::Next(next) => next,
                 Response::Failed(errors) => return Err(failed(errors)),
                 _ => return Err(unexpected()),
             };
+            steps = (steps + 1) % PIECE_STEPS;
+            bounds.extend(start.clone().filter(|_| steps == 0));
         }
-        Ok(safe_point)
+        Ok(bounds)
     }
 
     /// Checks that the records of a commit at `earliest` or later cannot have been collected from some keys. Only then does

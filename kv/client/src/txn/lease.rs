@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use proto::txn::{KeyError, Timestamp};
 
+use super::Transaction;
 use super::snapshot::Snapshot;
 use crate::error::Result;
 
@@ -20,21 +21,43 @@ pub struct Lease {
     pub duration_ms: u64,
 }
 
-impl Lease {
-    /// Returns the last timestamp at which it is valid.
-    pub(super) fn expiry(&self) -> Timestamp {
-        self.read_ts.after_ms(self.duration_ms)
+/// A lease during a commit.
+pub(super) struct HeldLease {
+    lease: Lease,
+    /// See [`Transaction::extend_lease_only_if`].
+    condition: Option<(Bytes, Bytes)>,
+    /// The last timestamp at which it is valid.
+    pub(super) expiry: Timestamp,
+}
+
+impl Transaction {
+    /// Makes a renewal of the commit's [`Lease`] last only if a key has this value. Otherwise the lease's keys are read
+    /// again for each commit timestamp that is tried.
+    pub fn extend_lease_only_if(&mut self, key: Bytes, value: Bytes) {
+        self.lease_condition = Some((key, value));
     }
 
+    pub(super) fn hold(&mut self, lease: Lease) -> HeldLease {
+        let expiry = lease.read_ts.after_ms(lease.duration_ms);
+        HeldLease { lease, condition: self.lease_condition.take(), expiry }
+    }
+}
+
+impl HeldLease {
     /// Reads the keys again for the transaction `start_ts`, and fails if one has changed.
     pub(super) async fn renew(&mut self, snapshot: Snapshot, start_ts: Timestamp) -> Result<()> {
         let snapshot = snapshot.ignoring(start_ts);
-        for (key, value) in &self.pairs {
+        for (key, value) in &self.lease.pairs {
             if snapshot.get(key.clone()).await?.as_ref() != Some(value) {
                 return Err(KeyError::ReadChanged { key: key.clone(), start_ts }.into());
             }
         }
-        self.read_ts = snapshot.ts();
+        let lasts = match &self.condition {
+            Some((key, value)) => snapshot.get(key.clone()).await?.as_ref() == Some(value),
+            None => true,
+        };
+        self.expiry =
+            if lasts { snapshot.ts().after_ms(self.lease.duration_ms) } else { snapshot.ts() };
         Ok(())
     }
 }

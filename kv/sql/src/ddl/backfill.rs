@@ -64,7 +64,9 @@ impl Backfill<'_> {
             if run.is_full() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
         })?;
         let Editor { store, options } = self.editor;
-        let (order, run) = store.compute(&options.interrupt, move || (run.by_entry(), run))?;
+        let (is_short, sort) = (run.is_short(), move || (run.by_entry(), run));
+        let (order, run) =
+            if is_short { sort() } else { store.compute(&options.interrupt, sort)? };
         if self.index.is_unique {
             self.write(run.batches(order, BATCH_ROW_BYTES), |txn, it| self.add_unique(txn, it))?;
         } else {

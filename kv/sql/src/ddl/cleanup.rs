@@ -1,35 +1,18 @@
-//! Cleanup after schema changes: the keys of dropped objects, and the unfinished changes of dead servers.
+//! The last steps of schema changes, and the unfinished changes of dead servers.
 
 use std::sync::Arc;
 
-use super::batch::in_batches;
 use super::edit::Editor;
 use crate::catalog::{IndexState, Object, Table};
 use crate::codec::key;
-use crate::error::{Kind, Result};
-use crate::store::Txn;
+use crate::error::Result;
 
-/// The id, which no table has, whose owner deletes garbage.
-const GARBAGE_OWNER: u64 = 0;
-
-/// Settles tables without an owner, and deletes garbage unless another server is doing so.
+/// Settles tables without an owner.
 pub(crate) fn run(editor: &Editor<'_>) -> Result<()> {
     for table in editor.store.current_catalog()?.tables.values().filter(|it| it.is_changing()) {
-        if let Some(_ownership) = try_own(editor, table.id)? {
+        if let Some(_ownership) = editor.try_own(table.id)? {
             log::warn!("clearing an unfinished schema change"; "table" => table.name.to_string());
             take_over(editor, table.id)?;
-        }
-    }
-    let catalog = editor.store.cached_catalog();
-    if !catalog.garbage.is_empty()
-        && let Some(_ownership) = try_own(editor, GARBAGE_OWNER)?
-    {
-        editor.store.outlast_leases()?;
-        for prefix in &catalog.garbage {
-            in_batches(editor, prefix.clone(), |txn, pairs| {
-                pairs.into_iter().try_for_each(|(key, _)| txn.set(key, None))
-            })?;
-            editor.change(|_, edit| edit.remove(&Object::Garbage(prefix.clone())))?;
         }
     }
     Ok(())
@@ -41,7 +24,7 @@ pub(super) fn take_over(editor: &Editor<'_>, id: u64) -> Result<Option<Arc<Table
     if !table.as_ref().is_some_and(|it| it.is_changing()) {
         return Ok(table);
     }
-    editor.store.outlast_leases()?;
+    editor.store.outlast_leases(None)?;
     settle(editor, id)
 }
 
@@ -80,12 +63,5 @@ pub(super) fn settle(editor: &Editor<'_>, id: u64) -> Result<Option<Arc<Table>>>
 pub(super) fn thaw_new(editor: &Editor<'_>, id: u64) {
     if let Ok(_ownership) = editor.unstoppable().own(id) {
         thaw(editor, id);
-    }
-}
-
-fn try_own(editor: &Editor<'_>, id: u64) -> Result<Option<Txn>> {
-    match editor.own(id) {
-        Err(error) if error.kind == Kind::LockTimeout => Ok(None),
-        result => result.map(Some),
     }
 }

@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
-use crate::catalog::{self, Catalog, Level, Object, Password, Privilege, Table, User};
+use crate::catalog::{self, Catalog, Lessee, Level, Object, Password, Privilege, Table, User};
 use crate::codec::key;
 use crate::datum::Collation;
-use crate::error::{Error, Result, bail, error};
+use crate::error::{Error, Kind, Result, bail, error};
 use crate::store::{Interrupt, Store, Txn, TxnOptions};
 
 /// Runs the transactions of a schema change.
@@ -44,6 +44,7 @@ impl Editor<'_> {
                 password,
                 grants,
             }))?;
+            edit.add(&Object::Lessee(Lessee::Any))?;
             edit.add(&Object::Database("test".to_owned(), Collation::default()))
         })
     }
@@ -53,21 +54,28 @@ impl Editor<'_> {
         &self,
         mut change: impl FnMut(&Catalog, &mut Edit<'_>) -> Result<T>,
     ) -> Result<T> {
-        let (result, is_disruptive) = self.store.transact(&self.options, |txn| {
+        let (result, is_disruptive, lessee) = self.store.transact(&self.options, |txn| {
             let (catalog, mark) = (self.store.catalog_at(txn.read_ts)?, txn.mark());
             let mut edit = Edit { txn, version: catalog.version, is_disruptive: false };
             let result = change(&catalog, &mut edit)?;
+            let lessee = edit
+                .is_disruptive
+                .then(|| self.store.claim_lease(&catalog, edit.txn.read_ts))
+                .flatten();
+            if let Some(new) = lessee.filter(|it| Some(*it) != catalog.lessee) {
+                edit.add(&Object::Lessee(new))?;
+            }
             if edit.txn.mark() > mark {
                 let version = edit.version.max(catalog.version + 1);
                 edit.txn.set(catalog::VERSION_KEY, Some(version.to_string().into()))?;
             }
-            Ok((result, edit.is_disruptive))
+            Ok((result, edit.is_disruptive, lessee))
         })?;
         if is_disruptive {
             let unknown = |cause: Error| {
                 error!(Undetermined, "The change may have taken effect: {}", cause.message)
             };
-            self.store.outlast_leases().map_err(unknown)?;
+            self.store.outlast_leases(lessee).map_err(unknown)?;
         }
         Ok(result)
     }
@@ -104,6 +112,14 @@ impl Editor<'_> {
         let mut txn =
             Txn::begin(self.store, TxnOptions { is_optimistic: false, ..self.options.clone() })?;
         txn.write(|txn| txn.lock(catalog::owner_key(table))).map(|()| txn)
+    }
+
+    /// The same, unless another one keeps the table for longer than locks are waited for.
+    pub(super) fn try_own(&self, table: u64) -> Result<Option<Txn>> {
+        match self.own(table) {
+            Err(error) if error.kind == Kind::LockTimeout => Ok(None),
+            result => result.map(Some),
+        }
     }
 }
 

@@ -11,10 +11,11 @@ use proto::txn::{Mutation, Op};
 use tokio::sync::oneshot;
 
 use super::buffer::{Buffer, Entry};
-use super::{Interrupt, LEASE_MS, Store};
-use crate::catalog::{Object, Table};
+use super::schema::Committing;
+use super::{Interrupt, Store};
+use crate::catalog::Table;
 use crate::codec::key;
-use crate::error::{Error, Result, bail, error};
+use crate::error::{Result, bail};
 
 /// Memory of writes in bytes up to which they are committed at once.
 const SMALL_BYTES_MAX: usize = 2 << 20;
@@ -52,28 +53,38 @@ struct Batches {
 impl Commit {
     pub(super) fn run(mut self, store: &Store) -> Result<()> {
         self.inner.limit_lock_wait(self.lock_wait);
-        let lease = match self.lease(store) {
+        let (lease, committing) = match self.lease(store) {
             Ok(lease) => lease,
             Err(error) => {
                 self.abandon(store);
                 return Err(error);
             }
         };
-        if self.is_small() { self.run_small(store, lease) } else { self.run_large(store, lease) }
+        let outcome = if self.is_small() {
+            self.run_small(store, lease)
+        } else {
+            self.run_large(store, lease)
+        };
+        committing.into_iter().for_each(|it| it.end(&outcome));
+        outcome
     }
 
     /// Begins the commit of a transaction, and returns the receiver of its outcome. Only a small one that has no locks
     /// left to take goes on in the background.
     pub(super) fn start(mut self, store: &Store) -> Outcome {
         let (sender, outcome) = oneshot::channel();
-        match self.lease(store) {
-            Ok(lease) if self.is_small() && !self.locks_entries => {
+        match (self.is_small() && !self.locks_entries).then(|| self.lease(store)) {
+            Some(Ok((lease, committing))) => {
                 self.inner.limit_lock_wait(self.lock_wait);
                 let commit = async move {
                     let writes = self.writes.page(&mut all_keys(), false, usize::MAX)?;
                     outcome_of(with_writes(self.inner, writes).commit_under(lease).await)
                 };
-                store.spawn(async move { drop(sender.send(commit.await)) });
+                store.spawn(async move {
+                    let outcome = commit.await;
+                    committing.into_iter().for_each(|it| it.end(&outcome));
+                    drop(sender.send(outcome));
+                });
             }
             _ => drop(sender.send(self.run(store))),
         }
@@ -94,17 +105,9 @@ impl Commit {
     }
 
     /// Returns the lease on the definitions of its tables, if it writes.
-    fn lease(&self, store: &Store) -> Result<Option<Lease>> {
-        if self.writes.is_empty() || self.tables.is_empty() {
-            return Ok(None);
-        }
-        let (catalog, read_ts) = store.schema.lock().clone();
-        if let Some(table) = self.tables.iter().find(|it| !catalog.is_current(it)) {
-            return Err(schema_changed(table));
-        }
-        let pairs =
-            self.tables.iter().map(|it| (Object::Table(it.clone()).key(), it.stored.clone()));
-        Ok(Some(Lease { pairs: pairs.collect(), read_ts, duration_ms: LEASE_MS }))
+    fn lease(&mut self, store: &Store) -> Result<(Option<Lease>, Option<Committing>)> {
+        let writes = !self.writes.is_empty() && !self.tables.is_empty();
+        Ok(writes.then(|| store.lease_for(&mut self.inner, &self.tables)).transpose()?.unzip())
     }
 
     fn run_small(self, store: &Store, lease: Option<Lease>) -> Result<()> {
@@ -218,11 +221,4 @@ fn outcome_of<T>(result: client::Result<T>) -> Result<()> {
 /// Returns a range with all keys of the catalog, and of the tables that are not temporary.
 pub(super) fn all_keys() -> Range<Bytes> {
     Bytes::new()..Bytes::from_static(key::TEMPORARY_KEYS)
-}
-
-pub(super) fn schema_changed(table: &Table) -> Error {
-    error!(
-        SchemaChanged,
-        "The definition of '{}' has changed; try restarting transaction", table.name
-    )
 }

@@ -30,8 +30,9 @@ use futures_util::future::try_join_all;
 use proto::txn::ReadPoint;
 
 use super::buffer::{Buffer, ENTRY_BYTES, Entry};
-use super::commit::{Commit, Outcome, all_keys, schema_changed};
+use super::commit::{Commit, Outcome, all_keys};
 use super::guard::Stripe;
+use super::schema::schema_changed;
 use super::turns::Held;
 use super::{Interrupt, LocalRows, Store};
 use crate::catalog::{Catalog, IndexState, Name, Table};

@@ -5,6 +5,7 @@
 mod answers;
 mod auto_increment;
 mod charsets;
+mod claims;
 mod contention;
 mod costs;
 mod equivalents;

@@ -12,7 +12,7 @@ use sql::{Kind, Options, Session};
 
 use crate::cluster::{Event, LOCK_TTL_MS, Stores, connect, execute, on_thread, run};
 
-fn filled(rows: usize) -> (Arc<Stores>, Session) {
+pub(crate) fn filled(rows: usize) -> (Arc<Stores>, Session) {
     let stores = Stores::new(4);
     let (mut session, rows) =
         (stores.connect(), (0..rows).map(|id| format!("({id}, {id})")).collect::<Vec<_>>());
@@ -38,7 +38,7 @@ fn interrupted(stores: &Arc<Stores>, interfere: impl FnMut() + Send + 'static) -
     }))
 }
 
-fn assert_consistent(session: &mut Session, context: &str) {
+pub(crate) fn assert_consistent(session: &mut Session, context: &str) {
     assert_eq!(run(session, "CHECK TABLE t"), "test.t | check | status | OK", "{context}");
 }
 
@@ -275,6 +275,36 @@ fn the_cleanup_leaves_a_running_change_alone_and_deletes_what_is_dropped() {
         server.clean_up().unwrap();
         assert_eq!(stores.table_keys(), keys, "{change}");
     }
+}
+
+#[test]
+fn a_large_table_is_removed_as_a_range_once_the_safe_point_has_passed_its_readers() {
+    let ((stores, mut session), writes) = (filled(9), Arc::new(Mutex::new(Vec::new())));
+    let seen = writes.clone();
+    let server = stores.server(Options::default(), move |event| {
+        match event {
+            Event::Send(Request::TxnWrite(Write::CollectGarbage { .. })) => {
+                seen.lock().push("collect")
+            }
+            Event::Send(Request::TxnWrite(Write::DestroyRange { .. })) => {
+                seen.lock().push("destroy")
+            }
+            Event::Send(Request::TxnWrite(Write::Prewrite(_))) => seen.lock().push("commit"),
+            _ => {}
+        }
+        true
+    });
+    let fill = "ALTER TABLE t ADD pad LONGBLOB; UPDATE t SET pad = REPEAT('x', 1000000)";
+    execute(&mut session, &format!("{fill}; TRUNCATE t; INSERT INTO t (id) VALUES (1)")).unwrap();
+    // The first safe point is still within a lease of the change.
+    for keys in [10, 1] {
+        stores.advance_safe_point();
+        server.clean_up().unwrap();
+        assert_eq!(stores.table_keys(), keys);
+        stores.advance(1000);
+    }
+    server.clean_up().unwrap();
+    assert_eq!(*writes.lock(), ["collect", "destroy", "commit"]);
 }
 
 /// Both rows get new handles between the scan of the backfill and its batch, which then skips them as stale.

@@ -29,6 +29,7 @@ pub struct Stores {
     page: u32,
     /// Also held during a request.
     now: Mutex<Timestamp>,
+    safe_point: Mutex<Timestamp>,
     waits: Mutex<BTreeMap<Timestamp, Timestamp>>,
     changed: Notify,
     /// The first keys of regions, as servers are told. The stores do not mind them.
@@ -58,6 +59,7 @@ impl Stores {
             engine: Memory::new(),
             page,
             now,
+            safe_point: Mutex::default(),
             waits: Mutex::default(),
             changed: Notify::new(),
             bounds: Mutex::default(),
@@ -98,6 +100,16 @@ impl Stores {
         let mut now = self.now.lock();
         *now = now.after_ms(ms);
         self.changed.notify_waiters();
+    }
+
+    pub fn now_ms(&self) -> u64 {
+        self.now.lock().physical_ms()
+    }
+
+    /// Moves the scheduler's safe point to the present.
+    pub fn advance_safe_point(&self) {
+        let now = *self.now.lock();
+        *self.safe_point.lock() = now;
     }
 
     /// Divides all tables into regions of about this many keys.
@@ -153,6 +165,13 @@ impl Stores {
                 }
                 waits.insert(wait.waiter, wait.holder);
                 Response::Scheduler(scheduler::Response::Done)
+            }
+            Request::Scheduler(scheduler::Request::SafePoints) => {
+                let points = scheduler::SafePoints {
+                    safe_point: *self.safe_point.lock(),
+                    services: Vec::new(),
+                };
+                Response::Scheduler(scheduler::Response::SafePoints(points))
             }
             Request::Scheduler(_) => {
                 Response::Scheduler(scheduler::Response::Timestamps { first: *now, count: 1 })
@@ -241,7 +260,7 @@ impl<F: Fn(Event<'_>) -> bool + Send + Sync> Cluster for Link<F> {
     }
 
     fn clock(&self) -> Option<Duration> {
-        Some(Duration::from_millis(self.stores.now.lock().physical_ms()))
+        Some(Duration::from_millis(self.stores.now_ms()))
     }
 
     fn region_bounds(

@@ -39,6 +39,11 @@ impl Run {
         narrow(self.places.len())
     }
 
+    /// Whether sorting it takes too little time to delay other sessions.
+    pub(super) fn is_short(&self) -> bool {
+        self.bytes.len() <= BATCH_BYTES
+    }
+
     pub(super) fn is_full(&self) -> bool {
         // Sorting adds a head and a position for each row.
         let row_bytes = size_of::<Place>() + size_of::<(Head, u32)>();
