@@ -7,6 +7,7 @@
 //!
 //! A full disk interrupts its tasks without losing any: see [`Applier::run`].
 
+mod bulk;
 mod commands;
 mod install;
 mod merge;
@@ -31,7 +32,10 @@ use crate::sharding::Sharding;
 use crate::snapshot::Source;
 use crate::split::Split;
 use crate::task::{Applied, ChangeKind, Changed, CommandResult, Done, Task, Written, is_of_region};
+use bulk::Bulk;
 use commands::{CommandRun, Locals};
+
+pub use bulk::{BulkJob, BulkResult};
 
 /// Executes committed entries of all regions of a store on its engine.
 #[derive(Debug)]
@@ -44,6 +48,7 @@ pub struct Applier<M: StateMachine> {
     /// Tasks that have not begun, oldest first.
     queue: VecDeque<Task<M>>,
     group: Group<M::Response>,
+    bulk: Bulk<M>,
     sharding: Option<Sharding>,
     /// Durability of the batches that need no sync.
     lazy: Durability,
@@ -69,6 +74,8 @@ struct Group<R> {
     /// Bytes of keys and values in the batch.
     bytes: usize,
     durability: Durability,
+    /// Whether a [`BulkJob`] has changed the engine since the machine last looked at it.
+    resets_machine: bool,
 }
 
 /// Bytes of keys and values after which a batch takes no further region.
@@ -112,6 +119,7 @@ impl<M: StateMachine> Applier<M> {
             compared: Vec::new(),
             bytes: 0,
             durability: Durability::Never,
+            resets_machine: false,
         };
         let (regions, queue) = (BTreeMap::new(), VecDeque::new());
         let damaged = BTreeSet::new();
@@ -122,9 +130,16 @@ impl<M: StateMachine> Applier<M> {
             damaged,
             queue,
             group,
+            bulk: Bulk::new(),
             sharding: None,
             lazy: Durability::Never,
         }
+    }
+
+    /// Returns an applier without regions for another thread, if the machine forks.
+    fn empty_fork(&self) -> Option<Applier<M>> {
+        let fork = Applier::new(Arc::clone(&self.engine), self.machine.fork()?);
+        Some(Applier { lazy: self.lazy, ..fork })
     }
 
     /// Lets the engine sync what is applied in the background. A split or a [`Task::Flush`], during which nothing is
@@ -139,15 +154,22 @@ impl<M: StateMachine> Applier<M> {
         &self.engine
     }
 
-    /// Executes tasks in order, after those left from the last call.
+    /// Executes tasks in order, after those left from the last call. Only a [`BulkJob`] changes that order.
     ///
     /// # Errors
     /// If [`Error::is_disk_full`], the remaining tasks are kept, and the next call, even without a task,
     /// retries them. After any other error the store must stop.
     pub fn run(&mut self, tasks: Vec<Task<M>>) -> Result<Vec<Done<M::Response>>> {
-        self.queue.extend(coalesce(tasks));
+        self.bulk.admit(coalesce(tasks), &mut self.queue);
+        if self.group.resets_machine {
+            // The machine must also find the batch that a full disk has left.
+            self.write()?;
+            self.machine.reset(self.engine.as_ref())?;
+            self.group.resets_machine = false;
+        }
         self.run_shards()?;
         self.run_queue()?;
+        self.bulk.progressed();
         Ok(std::mem::take(&mut self.group.done))
     }
 
@@ -162,6 +184,7 @@ impl<M: StateMachine> Applier<M> {
             };
             if !may_join {
                 self.write()?;
+                self.begin_bulk_job()?;
             }
             match self.queue.pop_front() {
                 None => return Ok(()),

@@ -84,7 +84,7 @@ mod store;
 mod task;
 mod task_gate;
 
-pub use applier::Applier;
+pub use applier::{Applier, BulkJob, BulkResult};
 pub use change::PeerChange;
 pub use clock::Offset;
 pub use config::Config;

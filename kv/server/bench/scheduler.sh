@@ -7,12 +7,12 @@
 #
 # First timestamps: clients share a few connections, and each asks again as soon as it has an answer. Then writes at a
 # fixed rate, while nothing happens, while regions are split, and while copies with the leader are moved to another
-# store, EVENTS times each. Latencies count from when a write was due, so "longest" is the longest stall; "dip" is the
-# worst tenth of a second, as a part of the rate.
+# store, EVENTS times each. Last, a region with LARGE keys that nobody writes is moved. Latencies count from when a
+# write was due, so "longest" is the longest stall; "dip" is the worst tenth of a second, as a part of the rate.
 set -eu
 
 CLIENTS=${CLIENTS-1 16 256} EVENTS=${EVENTS:-10} RATE=${RATE:-2000} SECONDS_EACH=${SECONDS_EACH:-10}
-BIN=${BIN:-target/release}
+LARGE=${LARGE:-500000} BIN=${BIN:-target/release}
 
 for file in "$BIN/tinykv" "$BIN/tinykv-server" "$BIN/tinyscheduler-server"; do
     [ -x "$file" ] || { echo "build it first: make bench-scheduler" >&2; exit 1; }
@@ -53,11 +53,20 @@ move() {
     done
 }
 
+move_large() { move cold:; }
+
+fill_large() {
+    split d >"$work/event"
+    tinykv bench --fill --key-prefix cold: --keys "$LARGE" --value-size 100 --mix get:1 --duration 1s >"$work/event"
+    until is_done; do sleep 0.1; done
+}
+
 # Whether no operator runs.
 is_done() { tinykv admin status | awk 'NR == 2 { exit $2 }'; }
 
 printf '\n%10s | %9s %9s %9s %9s %6s\n' event p50us p99us p99.9us longest-ms dip
-for event in nothing split move; do
+for event in nothing split move move_large; do
+    [ $event != move_large ] || fill_large
     tinykv --json bench --mix set:1 --rate "$RATE" --duration "${SECONDS_EACH}s" >"$work/report" &
     load=$!
     sleep 2

@@ -13,7 +13,7 @@
 use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
-use engine::{Batch, Cf, Direction, Durability};
+use engine::{Batch, Cf, Direction, Durability, Range};
 use mark::mark;
 use proto::peer::{Region, RegionId};
 
@@ -22,6 +22,9 @@ use crate::error::{Error, Result};
 use crate::format::{self, AppliedState, RegionState, SnapshotMeta};
 use crate::machine::{StateMachine, range_of};
 use crate::snapshot::{Pair, take_pair};
+
+/// Number of keys that one batch removes from an index in memory, while other writers wait.
+const PIECE_KEYS: usize = 16 << 10;
 
 impl<M: StateMachine> Applier<M> {
     /// Whether a snapshot of a region is to be installed. It is not if another region has taken its keys in a merge, which
@@ -144,10 +147,24 @@ impl<M: StateMachine> Applier<M> {
     fn remove_data(&self, region: &Region) -> Result<()> {
         let mut batch = Batch::new();
         for cf in M::FAMILIES {
-            batch.delete_range(*cf, range_of(region));
+            let mut rest = range_of(region);
+            while let Some(end) = self.end_of_piece(*cf, &rest)? {
+                let start = std::mem::replace(&mut rest.start, end.clone());
+                batch.delete_range(*cf, Range::new(start, end));
+                self.engine.write(std::mem::take(&mut batch), Durability::Never)?;
+            }
+            batch.delete_range(*cf, rest);
         }
         self.engine.write(batch, Durability::Never)?;
         Ok(())
+    }
+
+    /// Returns the key before which one batch removes a range; `None` if it can remove all of it.
+    fn end_of_piece(&self, cf: Cf, range: &Range) -> Result<Option<Bytes>> {
+        let view = self.engine.view()?;
+        let keys =
+            view.has_keys_in_memory().then(|| view.keys(cf, range.clone(), Direction::Forward));
+        Ok(keys.and_then(|mut it| it.nth(PIECE_KEYS)).transpose()?)
     }
 }
 

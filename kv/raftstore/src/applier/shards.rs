@@ -3,8 +3,6 @@
 //! Each shard gets an applier for one round, with its regions and a fork of the state machine. Their batches share the
 //! engine's group commit. Splits, merges, snapshots and flushes run alone, after all that came before them.
 
-use std::sync::Arc;
-
 use mark::mark;
 
 use super::Applier;
@@ -49,11 +47,8 @@ impl<M: StateMachine> Applier<M> {
 
     /// Moves the first `count` tasks to the appliers of their shards.
     fn fork(&mut self, shards: usize, count: usize) -> Option<Vec<Applier<M>>> {
-        let fork = |_| {
-            let fork = Applier::new(Arc::clone(&self.engine), self.machine.fork()?);
-            Some(Applier { lazy: self.lazy, ..fork })
-        };
-        let mut forks: Vec<Applier<M>> = (0..shards).map(fork).collect::<Option<_>>()?;
+        let mut forks: Vec<Applier<M>> =
+            (0..shards).map(|_| self.empty_fork()).collect::<Option<_>>()?;
         for task in self.queue.drain(..count) {
             let Task::Apply { region, .. } = task else { unreachable!("the tasks have commands") };
             let fork = &mut forks[shard_of(region, shards)];

@@ -395,3 +395,81 @@ fn shards_that_meet_a_full_disk_apply_each_entry_once_and_in_order() {
         assert_eq!(stored.map(|(applied, _)| applied.id.index), Some(Index(3)));
     }
 }
+
+/// Returns an applier that defers jobs, with the regions 1 to 3, each of which has the keys that begin with its digit.
+fn deferring(engine: &Arc<dyn Engine>) -> Applier<Keys> {
+    let mut applier = applier(engine);
+    applier.defer_bulk_jobs();
+    let create = |id| Task::Create { state: state_of(id), applied: AppliedState::default() };
+    applier.run((1..=3).map(create).collect()).expect("there is room");
+    applier
+}
+
+fn state_of(id: u64) -> RegionState {
+    let Task::Create { mut state, .. } = of_region(id, create()) else { unreachable!() };
+    (state.region.start, state.region.end) = (id.to_string().into(), (id + 1).to_string().into());
+    state
+}
+
+/// Runs the job that is due, and the tasks that have waited for it.
+fn finish_job(applier: &mut Applier<Keys>) -> Result<Vec<Done<u64>>> {
+    let result = applier.bulk_job().expect("a job is due").run();
+    applier.bulk_job_done(result).and_then(|()| applier.run(Vec::new()))
+}
+
+#[test]
+fn only_the_commands_of_unconcerned_regions_pass_an_installation() {
+    let engine: Arc<dyn Engine> = Arc::new(Memory::new());
+    let (mut applier, last) = (deferring(&engine), EntryId::new(1, 1));
+    let tasks = vec![
+        of_region(1, apply(1, 4, 1, "1 old")),
+        Task::Install { meta: SnapshotMeta { snapshot: 1, last, time: 1, state: state_of(1) } },
+        of_region(1, apply(2, 4, 2, "1 new")),
+        of_region(2, apply(1, 4, 3, "2")),
+        Task::Destroy { region: RegionId(2) },
+    ];
+    assert_eq!(outcomes(applier.run(tasks).unwrap()), [Ok(1), Ok(3)]);
+    let tasks = vec![of_region(2, apply(2, 4, 4, "2 late")), of_region(3, apply(1, 4, 5, "3"))];
+    assert_eq!(outcomes(applier.run(tasks).unwrap()), [Ok(5)]);
+    assert!(applier.waiting_bytes() > 0);
+    assert!(matches!(
+        finish_job(&mut applier).unwrap()[..],
+        [Done::Installed(_), Done::Applied(_)]
+    ));
+    assert!(matches!(finish_job(&mut applier).unwrap()[..], [Done::Destroyed(RegionId(2))]));
+    let view = engine.view().unwrap();
+    let keys: Vec<_> =
+        view.keys(Cf::Default, engine::Range::all(), Direction::Forward).flatten().collect();
+    assert_eq!(keys, ["1 new", "3"]);
+    assert_eq!(applier.waiting_bytes(), 0);
+}
+
+#[test]
+fn a_job_that_finds_the_disk_full_stalls_the_applier_until_there_is_room() {
+    let full = Arc::new(Full::default());
+    let mut applier = deferring(&(Arc::clone(&full) as Arc<dyn Engine>));
+    let set = |is_full| full.is_full.store(is_full, std::sync::atomic::Ordering::SeqCst);
+    applier.run(vec![Task::Destroy { region: RegionId(1) }, Task::Flush]).unwrap();
+    set(true);
+    assert!(finish_job(&mut applier).unwrap_err().is_disk_full());
+    assert!(applier.run(Vec::new()).unwrap_err().is_disk_full());
+    set(false);
+    assert!(matches!(applier.run(Vec::new()).unwrap()[..], [Done::Destroyed(_), Done::Flushed(_)]));
+}
+
+#[test]
+fn a_large_region_is_removed_in_pieces() {
+    let (full, mut batch) = (Arc::new(Full::default()), Batch::new());
+    let mut applier = deferring(&(Arc::clone(&full) as Arc<dyn Engine>));
+    (0..20_000).for_each(|number| _ = batch.put(Cf::Default, format!("2{number:05}"), ""));
+    batch.put(Cf::Default, "1", "").put(Cf::Default, "3", "");
+    full.memory.write(batch, Durability::Never).unwrap();
+    applier.run(vec![Task::Destroy { region: RegionId(2) }]).unwrap();
+    full.written.lock().unwrap().clear();
+    finish_job(&mut applier).unwrap();
+    assert_eq!(
+        *full.written.lock().unwrap(),
+        [Durability::Never, Durability::Never, Durability::Always]
+    );
+    assert_eq!(full.stats().cfs[Cf::Default.index()].keys, 2);
+}

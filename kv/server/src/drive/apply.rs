@@ -1,5 +1,7 @@
 //! The apply thread, which executes committed entries on the engine.
 
+mod bulk;
+
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Instant;
 
@@ -9,13 +11,30 @@ use tokio::sync::mpsc;
 
 use super::inbox::{Event, Inbox};
 use super::metrics::ClusterMetrics;
+use bulk::BulkThread;
 
 /// Tasks with the bytes that they keep in memory; an empty list retries those that a full disk stopped.
 pub(super) type Tasks = (u64, Vec<Task<RawMachine>>);
 
-/// Runs queued tasks in batches until the queue closes.
+/// Runs queued tasks in batches until the queue closes. `queue` is its other end.
 pub(super) fn run(
     mut applier: Applier<RawMachine>,
+    (queue, tasks): (mpsc::WeakUnboundedSender<Tasks>, &mut mpsc::UnboundedReceiver<Tasks>),
+    inbox: &Inbox,
+    metrics: &ClusterMetrics,
+) {
+    applier.defer_bulk_jobs();
+    let wake = move || drop(queue.upgrade().map(|it| it.send((0, Vec::new()))));
+    std::thread::scope(|scope| match BulkThread::start(scope, wake) {
+        Ok(bulk) => run_beside(applier, &bulk, tasks, inbox, metrics),
+        Err(error) => inbox
+            .push(Event::Report(Report::Failed(format!("a thread cannot be started: {error}")))),
+    });
+}
+
+fn run_beside(
+    mut applier: Applier<RawMachine>,
+    bulk: &BulkThread,
     tasks: &mut mpsc::UnboundedReceiver<Tasks>,
     inbox: &Inbox,
     metrics: &ClusterMetrics,
@@ -29,11 +48,18 @@ pub(super) fn run(
             group.extend(more);
         }
         let started = Instant::now();
-        let reason = match catch_unwind(AssertUnwindSafe(|| applier.run(group))) {
+        let run = || {
+            bulk.take_result().map_or(Ok(()), |result| applier.bulk_job_done(result))?;
+            let done = applier.run(group);
+            applier.bulk_job().into_iter().for_each(|job| bulk.submit(job));
+            done
+        };
+        let reason = match catch_unwind(AssertUnwindSafe(run)) {
             Ok(Ok(done)) => {
                 let took = started.elapsed().as_micros();
                 metrics.apply_us.observe(u64::try_from(took).unwrap_or(u64::MAX));
-                let bytes = std::mem::take(&mut bytes);
+                let waiting = applier.waiting_bytes().min(bytes);
+                let bytes = std::mem::replace(&mut bytes, waiting) - waiting;
                 let is_plain =
                     done.iter().all(|it| matches!(it, Done::Applied(it) if !it.changes_region()));
                 let done = Report::Applied(done);
@@ -76,9 +102,10 @@ mod tests {
         let (region, data) = (RegionId(1), Bytes::from_static(b"chunk"));
         let task = Task::Stage { region, snapshot: 1, number: 0, data };
         queue.send((1, vec![task])).expect("nobody has taken the receiver");
+        let weak = queue.downgrade();
         drop(queue);
         let inbox = Inbox::default();
-        run(applier, &mut tasks, &inbox, &ClusterMetrics::default());
+        run(applier, (weak, &mut tasks), &inbox, &ClusterMetrics::default());
         let events = inbox.take();
         assert!(matches!(events[..], [Event::Report(Report::ApplyStalled)]));
     }

@@ -112,7 +112,8 @@ fn report(
 fn storage(
     applier: Option<Applier<RawMachine>>,
     engine: Arc<dyn Engine>,
-    (mut tasks, mut writes): (
+    (queue, mut tasks, mut writes): (
+        mpsc::WeakUnboundedSender<apply::Tasks>,
         mpsc::UnboundedReceiver<apply::Tasks>,
         mpsc::UnboundedReceiver<EngineWrite>,
     ),
@@ -121,7 +122,7 @@ fn storage(
 ) -> impl FnOnce() + Send + use<> {
     let (inbox, metrics) = (Arc::clone(inbox), Arc::clone(metrics));
     move || match applier {
-        Some(applier) => apply::run(applier, &mut tasks, &inbox, &metrics),
+        Some(applier) => apply::run(applier, (queue, &mut tasks), &inbox, &metrics),
         None => write::run(&*engine, &mut writes, &inbox),
     }
 }
@@ -196,9 +197,10 @@ impl Cluster {
             server_metrics,
             leaderless,
         };
+        let queues = (parts.tasks.downgrade(), tasks_out, writes_out);
         let raft = RaftThread::new(parts);
         let storage_name = if applier.is_some() { "apply" } else { "write" };
-        let storage = storage(applier, engine, (tasks_out, writes_out), &inbox, &metrics);
+        let storage = storage(applier, engine, queues, &inbox, &metrics);
         let run = move || {
             runtime.block_on(run_beside(raft, report));
             drop(sockets);
