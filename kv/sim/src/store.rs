@@ -419,7 +419,6 @@ impl Process for Store {
     }
 
     fn peek(&self, key: &str) -> Result<Option<String>, String> {
-        use engine::Engine;
         let stored = self.disk.engine.get(engine::Cf::Default, &encode_key(key.as_bytes()));
         let stored = stored.map_err(|error| convert::explain(&error))?;
         let value = stored.map(|stored| decode_value(&stored)).transpose();

@@ -3,8 +3,7 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use engine::Engine;
-use engine::bitcask::{self, Bitcask};
+use engine::{Engine, bitcask, lsm};
 use node::{ClusterOptions, Gaps, Node, RawMachine};
 use proto::peer::StoreId;
 use raftstore::{Applier, LogEntry};
@@ -24,13 +23,17 @@ const DISK_BYTES: u64 = 1 << 20;
 
 /// An engine, and the log and applier of a store of a cluster.
 pub(super) struct Disk {
-    pub(super) engine: Arc<Bitcask>,
+    pub(super) engine: Arc<dyn Engine>,
+    pub(super) merge_step: MergeStep,
     pub(super) wal: Option<Wal<LogEntry>>,
     pub(super) applier: Option<Applier<RawMachine>>,
     /// The terms of damaged entries are known.
     pub(super) knows_terms: bool,
     gauge: Gauge,
 }
+
+/// Does a piece of an engine's background work. Returns whether there may be more.
+type MergeStep = Box<dyn Fn() -> engine::Result<bool> + Send + Sync>;
 
 /// A disk with a node on it, and what is damaged.
 type Opened = (Disk, Node<u64>, Vec<String>);
@@ -40,13 +43,13 @@ impl Disk {
     pub(super) fn open(setup: &Setup<'_>, fs: ErrFs) -> Result<Opened, Box<dyn std::error::Error>> {
         let features = setup.features;
         let fs: Arc<dyn Fs> = Arc::new(fs);
-        let options = settings::engine(features, mix(setup.seed, setup.store));
-        let engine = Arc::new(bitcask::open(Arc::clone(&fs), "data", options)?);
-        let shared: Arc<dyn Engine> = Arc::clone(&engine) as Arc<dyn Engine>;
+        let (engine, merge_step) = open_engine(setup, Arc::clone(&fs))?;
+        let shared = Arc::clone(&engine);
         let gauge = setup.gauge.clone();
         if setup.stores == 1 && feature(features, "solo", 0u64) == 1 {
             let node = Node::solo(shared, engine::Durability::Always)?;
-            let disk = Disk { engine, wal: None, applier: None, knows_terms: true, gauge };
+            let disk =
+                Disk { engine, merge_step, wal: None, applier: None, knows_terms: true, gauge };
             return Ok((disk, node, Vec::new()));
         }
         let (mut wal, mut report) = Wal::open(fs, Path::new("wal"), settings::wal(setup))?;
@@ -58,6 +61,9 @@ impl Disk {
         let shared = Arc::clone(&gaps) as Arc<dyn Engine>;
         let mut applier = Applier::open(Arc::clone(&shared), RawMachine::default())?;
         applier.set_sharding(sharding(setup));
+        if feature(features, "bulk_jobs", 0u64) == 1 {
+            applier.defer_bulk_jobs();
+        }
         let config = settings::store(setup);
         let election_ticks = config.election_ticks;
         let reader = wal.reader();
@@ -103,7 +109,7 @@ impl Disk {
         }
         let knows_terms = report.given_up.is_empty();
         let (wal, applier) = (Some(wal), Some(applier));
-        Ok((Disk { engine, wal, applier, knows_terms, gauge }, node, notes))
+        Ok((Disk { engine, merge_step, wal, applier, knows_terms, gauge }, node, notes))
     }
 
     /// Purges the log.
@@ -120,6 +126,17 @@ impl Disk {
     pub(super) fn room(&self) -> Option<(u64, u64)> {
         Some((DISK_BYTES, self.gauge.free().unwrap_or(DISK_BYTES)))
     }
+}
+
+/// Opens the engine that the scenario has chosen for a store.
+fn open_engine(setup: &Setup<'_>, fs: Arc<dyn Fs>) -> engine::Result<(Arc<dyn Engine>, MergeStep)> {
+    let (features, uid) = (setup.features, mix(setup.seed, setup.store));
+    if feature(features, "lsm", 0u64) >> setup.store & 1 == 1 {
+        let engine = Arc::new(lsm::open(fs, "data", settings::lsm(features, uid))?);
+        return Ok((Arc::clone(&engine) as _, Box::new(move || engine.step())));
+    }
+    let engine = Arc::new(bitcask::open(fs, "data", settings::engine(features, uid))?);
+    Ok((Arc::clone(&engine) as _, Box::new(move || engine.merge_step())))
 }
 
 /// The end of what can be read of a log.

@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 
 use node::{EngineWrite, LogWrite, Node, Outcome, RawMachine, ReadDone, ReadTask, Ready};
 use node::{KeptRead, Report, RoomReport, Work};
-use raftstore::{ChunkTask, LogRead};
+use raftstore::{BulkJob, ChunkTask, LogRead};
 use rand::RngExt;
 use wal::{Durability, GroupId};
 
@@ -13,6 +13,9 @@ use crate::process::Lane;
 
 /// One of this many pieces of work is followed by preparing the log or a merge of the engine.
 const HOUSEKEEPING: u32 = 16;
+
+/// Average number of turns of its lane that an installation or a removal takes.
+const BULK_JOB_TURNS: u32 = 12;
 
 /// Maximum number of `Ready`s after one input.
 const ROUNDS_MAX: u32 = 10_000;
@@ -27,6 +30,7 @@ pub(super) struct Queues {
     is_log_full: bool,
     writes: VecDeque<EngineWrite>,
     tasks: VecDeque<Vec<Task>>,
+    bulk_job: Option<BulkJob<RawMachine>>,
     chunks: VecDeque<ChunkTask>,
     background: VecDeque<Background>,
 }
@@ -167,12 +171,13 @@ impl Store {
                 self.write_log()
             }
             Lane::Apply => self.apply(),
-            Lane::Snapshot => {
-                if let Some(chunk) = self.queues.chunks.pop_front() {
+            Lane::Snapshot => match self.queues.chunks.pop_front() {
+                Some(chunk) => {
                     self.node.report(Report::ChunkRead(chunk.run()));
+                    None
                 }
-                None
-            }
+                None => self.run_bulk_job(),
+            },
             Lane::Read => self.work_in_background(),
             Lane::Round => {
                 self.is_round_due = false;
@@ -191,7 +196,6 @@ impl Store {
 
     /// Writes the oldest portion for the engine of a store that stands alone.
     fn write_engine(&mut self) {
-        use engine::Engine;
         let Some(EngineWrite { number, batch, durability }) = self.queues.writes.pop_front() else {
             return;
         };
@@ -250,7 +254,31 @@ impl Store {
         }
         self.watch.begins(&tasks);
         self.output.alarms.extend(suspect::installs_over_unknown(&self.node, applier, &tasks));
-        match applier.run(tasks) {
+        self.run_tasks(tasks)
+    }
+
+    /// Runs the applier's job, or lets it take longer.
+    fn run_bulk_job(&mut self) -> Option<String> {
+        self.queues.bulk_job.as_ref()?;
+        if !self.rng.random_ratio(1, BULK_JOB_TURNS) {
+            self.output.work.push(Lane::Snapshot);
+            return None;
+        }
+        let result = self.queues.bulk_job.take()?.run();
+        match self.disk.applier.as_mut()?.bulk_job_done(result) {
+            Ok(()) => self.run_tasks(Vec::new()),
+            Err(error) => Some(convert::explain(&error)),
+        }
+    }
+
+    fn run_tasks(&mut self, tasks: Vec<Task>) -> Option<String> {
+        let applier = self.disk.applier.as_mut()?;
+        let result = applier.run(tasks);
+        if let Some(job) = applier.bulk_job() {
+            self.queues.bulk_job = Some(job);
+            self.output.work.push(Lane::Snapshot);
+        }
+        match result {
             Ok(done) => {
                 self.watch.applied(&done, &mut self.output.facts);
                 self.node.report(Report::Applied(done));
@@ -266,7 +294,7 @@ impl Store {
 
     /// Lets the engine merge.
     fn merge(&mut self) -> Option<String> {
-        match self.disk.engine.merge_step() {
+        match (self.disk.merge_step)() {
             Ok(_) | Err(engine::Error::DiskFull { .. }) => None,
             Err(error) => Some(convert::explain(&error)),
         }

@@ -1,7 +1,7 @@
 //! Operator requests, log inspection, and corruption of snapshot chunks in transit.
 
 use bytes::Bytes;
-use engine::{Batch, Cf, Durability, Engine};
+use engine::{Batch, Cf, Durability};
 use node::{Node, Op, Outcome, Request};
 use proto::admin;
 use proto::peer::{Epoch, Peer, PeerBody, RegionId, StoreId};
@@ -78,7 +78,7 @@ impl Store {
     /// # Errors
     /// If that fails.
     pub fn merge_all(&self) -> engine::Result<()> {
-        while self.disk.engine.merge_step()? {}
+        while (self.disk.merge_step)()? {}
         Ok(())
     }
 

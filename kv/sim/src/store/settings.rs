@@ -1,6 +1,6 @@
 //! Per-run store settings: limits small enough to be reached, and read modes.
 
-use engine::bitcask;
+use engine::{bitcask, lsm};
 use node::RegionLimits;
 use proto::peer::StoreId;
 use raft::ReadMode;
@@ -78,6 +78,9 @@ const COMPARISON_TICKS: [u64; 8] = [0, 0, 0, 0, 0, 0, 5, 50];
 const LINKS: [u64; 8] = [ALL, ALL, ALL, ALL, ALL, 0b10_0110, 0b01_1100, 0];
 pub(super) const ALL: u64 = 0xffff;
 
+/// The stores whose engine is lsm, one bit for each: none in most runs, or all, or some, as during a conversion.
+const LSM: [u64; 6] = [0, 0, 0, 0, ALL, 0b10_1010];
+
 /// Number of shards of each store.
 const SHARDS: [u64; 2] = [1, 4];
 
@@ -138,6 +141,11 @@ pub(super) fn adapt(scenario: &mut Scenario) {
     scenario.features.insert("links".to_owned(), LINKS[choice]);
     let choice = stream(scenario.seed, "shard count", 0).random_range(0..SHARDS.len());
     scenario.features.insert("shards".to_owned(), SHARDS[choice]);
+    let choice = stream(scenario.seed, "engines", 0).random_range(0..LSM.len());
+    scenario.features.insert("lsm".to_owned(), LSM[choice]);
+    // As in a server, other regions pass an installation or a removal.
+    let has_bulk_jobs = stream(scenario.seed, "bulk jobs", 0).random_bool(0.75);
+    scenario.features.insert("bulk_jobs".to_owned(), has_bulk_jobs.into());
     // Few regions then wait for their turns as thousands do.
     let has_turns = stream(scenario.seed, "turns", 0).random_bool(0.3);
     scenario.features.insert("turns".to_owned(), has_turns.into());
@@ -244,7 +252,24 @@ pub(super) fn wal(setup: &Setup<'_>) -> wal::Options {
     }
 }
 
-/// Options of the engine.
+/// Options of lsm, with which a run fills several levels.
+pub(super) fn lsm(features: &Features, uid: u64) -> lsm::Options {
+    lsm::Options {
+        uid,
+        memtable_bytes: feature(features, "engine_segment_bytes", 64 << 10),
+        table_bytes: 2 << 10,
+        block_bytes: 256,
+        level0_tables: 2,
+        level_bytes: 4 << 10,
+        allocate_bytes: 4 << 10,
+        reserve_bytes: 0,
+        cache_bytes: 16 << 10,
+        background: false,
+        ..lsm::Options::default()
+    }
+}
+
+/// Options of bitcask.
 pub(super) fn engine(features: &Features, uid: u64) -> bitcask::Options {
     let segment_bytes = feature(features, "engine_segment_bytes", 64 << 10);
     bitcask::Options {

@@ -8,7 +8,7 @@ use std::sync::{Arc, LazyLock, PoisonError};
 use std::task::{Context, Waker};
 
 use client::{Cluster, Transactions};
-use futures_util::future::join_all;
+use futures_util::future::{join, join_all};
 use sql::{Fiber, Instance, Kind, Options, Rows, Session, Value};
 use tokio::runtime::{Builder, Runtime};
 
@@ -27,12 +27,16 @@ const ROWS: u64 = 4;
 
 /// Statements that any number of clients may run, also after one has died among them.
 const SET_UP: [&str; 5] = [
-    "SET innodb_lock_wait_timeout = 2",
+    "SET innodb_lock_wait_timeout = 2, lock_wait_timeout = 2",
     "CREATE TABLE IF NOT EXISTS lists (id INT PRIMARY KEY, items TEXT)",
     "CREATE TABLE IF NOT EXISTS accounts (id INT PRIMARY KEY, balance INT, KEY (balance))",
     "INSERT IGNORE INTO lists VALUES (0, ''), (1, ''), (2, ''), (3, '')",
     "INSERT IGNORE INTO accounts VALUES (0, 0), (1, 0), (2, 0), (3, 0)",
 ];
+
+/// Statements that build the index of the bank anew.
+const MIGRATION: [&str; 2] =
+    ["DROP INDEX balance ON accounts", "CREATE INDEX balance ON accounts (balance)"];
 
 /// Queries whose values add up to the bank's total: from the rows, from the index, and computed in the stores.
 const TOTALS: [&str; 4] = [
@@ -91,9 +95,18 @@ impl Connection {
         let (session, result) = in_fiber(run).await;
         self.0 = Some(session);
         if let Err(error) = &result {
-            let explained =
-                [Kind::Conflict, Kind::LockTimeout, Kind::Unavailable, Kind::Undetermined];
-            assert!(explained.contains(&error.kind), "`{text}` fails: {error}");
+            let explained = [
+                Kind::Conflict,
+                Kind::SchemaChanged,
+                Kind::LockTimeout,
+                Kind::Unavailable,
+                Kind::Undetermined,
+            ];
+            // Another server may have got further with the index.
+            let is_overtaken = MIGRATION.contains(&text)
+                && [Kind::DuplicateIndex, Kind::CannotDrop, Kind::TableRebuilt]
+                    .contains(&error.kind);
+            assert!(explained.contains(&error.kind) || is_overtaken, "`{text}` fails: {error}");
         }
         result
     }
@@ -176,10 +189,14 @@ impl SqlProgram {
             7..10 => vec![self.balances(self.any_total()).await?],
             10..14 => return self.autocommit(id, self.random(3) > 0).await,
             14..16 => {
-                self.crowd(id).await?;
+                self.crowd(id, self.random(3) > 0).await?;
                 Vec::new()
             }
-            16..26 => return self.appends().await,
+            16 => {
+                self.migrate(id).await?;
+                Vec::new()
+            }
+            17..26 => return self.appends().await,
             _ => return self.transfer().await,
         };
         self.note(Outcome::Committed, steps);
@@ -200,8 +217,8 @@ impl SqlProgram {
     }
 
     /// Lets several sessions write at once, mostly the same row, so that their statements share commits.
-    async fn crowd(&self, id: u64) -> sql::Result<()> {
-        let (mut statements, appends) = (Vec::new(), self.random(3) > 0);
+    async fn crowd(&self, id: u64, appends: bool) -> sql::Result<()> {
+        let mut statements = Vec::new();
         for _ in 0..CROWD {
             let mut connection = Connection::open(&self.instance).await?;
             connection.query(SET_UP[0]).await?;
@@ -215,6 +232,19 @@ impl SqlProgram {
         }
         // Errors are recorded in the log.
         join_all(statements).await;
+        Ok(())
+    }
+
+    /// Changes the schema while other sessions of this server write, and checks that no write has missed the index.
+    async fn migrate(&self, id: u64) -> sql::Result<()> {
+        let mut connection = Connection::open(&self.instance).await?;
+        connection.query(SET_UP[0]).await?;
+        for statement in MIGRATION {
+            // Whichever of them fails, the table must be whole.
+            let _ = join(connection.query(statement), self.crowd(id, false)).await;
+        }
+        let report = connection.query("CHECK TABLE accounts").await?;
+        assert!(report.iter().all(|row| text(&row[3]) == "OK"), "the check finds {report:?}");
         Ok(())
     }
 
