@@ -836,8 +836,9 @@ fn the_committed_index_is_the_highest_that_a_majority_has() {
 #[test]
 fn a_leader_probes_with_one_append_at_a_time() {
     let mut leader = Member::of(1, &VOTERS);
-    assert_eq!(sent_to(2, &leader.lead()), ["after 0: 1 entries, commit 0"], "the no-op");
-    assert_eq!(sent_to(2, &propose(&mut leader, b"x")), NOTHING, "the probe has no answer yet");
+    let (elected, proposed) = (leader.lead(), propose(&mut leader, b"x"));
+    assert_eq!(sent_to(2, &elected), ["after 0: 1 entries, commit 0"], "the no-op");
+    assert_eq!(sent_to(2, &proposed), NOTHING, "the probe has no answer yet");
     let sent = acknowledge(&mut leader, 2, 1);
     assert_eq!(sent_to(2, &sent), ["after 1: 1 entries, commit 1"], "the answer ends the probe");
     assert_eq!(sent_to(3, &sent), NOTHING, "member 3 is still being probed");

@@ -107,7 +107,8 @@ fn a_term_is_written_with_its_entries() {
 #[test]
 fn a_change_of_state_alone_is_ready() {
     let mut member = Member::of(1, &[1, 2, 3]);
-    member.hear(2, 1, Body::Heartbeat { commit: Index(0), round: 1 });
+    member.step(2, 1, Body::Heartbeat { commit: Index(0), round: 1 }).unwrap();
+    finish(&mut member);
     member.node.forget_leader();
     assert!(member.node.has_ready(), "the soft state has changed, although nothing is sent");
     finish(&mut member);
