@@ -139,6 +139,12 @@ pub trait Engine: Debug + Send + Sync + 'static {
         Ok(value.map_or(0, |value| (key.len() + value.len()) as u64))
     }
 
+    /// Returns the ranges in which the engine has found that it cannot even read the keys. Removing such a range makes it
+    /// usable again. It never waits for the disk.
+    fn lost_ranges(&self) -> Vec<(Cf, Range)> {
+        Vec::new()
+    }
+
     /// All keys as they are now. It stays valid, whatever is written or merged meanwhile.
     ///
     /// # Errors

@@ -47,6 +47,7 @@ mod log;
 mod logfile;
 mod manifest;
 mod memtable;
+mod mend;
 mod merger;
 mod meta;
 mod options;
@@ -404,6 +405,10 @@ impl Engine for Lsm {
 
     fn get_nowait(&self, cf: Cf, key: &[u8]) -> Result<Lookup> {
         lookup(self.shared.get(cf, key, self.shared.access(false)))
+    }
+
+    fn lost_ranges(&self) -> Vec<(Cf, Range)> {
+        self.shared.lost_ranges()
     }
 
     fn verify(&self, cf: Cf, key: &[u8]) -> Result<u64> {

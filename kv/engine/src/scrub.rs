@@ -19,7 +19,8 @@ pub struct ScrubPosition(Option<(Cf, Bytes)>);
 pub struct Unreadable {
     /// Its column family.
     pub cf: Cf,
-    /// The key. Where the engine cannot read the keys themselves, the last readable one before them.
+    /// The key. Where the engine cannot read the keys themselves, the start of a [lost range](Engine::lost_ranges), or else
+    /// the last readable key.
     pub key: Bytes,
     /// Description of the problem.
     pub error: Error,
@@ -57,7 +58,12 @@ pub fn scrub(engine: &dyn Engine, position: &ScrubPosition, bytes_max: u64) -> R
                     last = key;
                     engine.verify(cf, &last)
                 }
-                Err(error) => Err(error),
+                Err(error) => {
+                    // The key before may belong to another region.
+                    let lost = engine.lost_ranges().into_iter().find(|(of, _)| *of == cf);
+                    last = lost.map_or(last, |(_, range)| range.start);
+                    Err(error)
+                }
             };
             scrub.bytes += checked.as_ref().map_or(0, |bytes| *bytes).max(READ_BYTES_MIN);
             if let Err(error) = checked {

@@ -301,6 +301,7 @@ impl Process for Store {
             shuffle.feign_damage(self.ticks, raft.store_mut());
         }
         if self.ticks.is_multiple_of(SCRUB_TICKS) {
+            self.mend();
             self.scrub();
         }
         self.retry_log();

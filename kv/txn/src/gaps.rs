@@ -159,6 +159,10 @@ impl Engine for Gaps {
         self.engine.peek(cf, keys, found);
     }
 
+    fn lost_ranges(&self) -> Vec<(Cf, engine::Range)> {
+        self.engine.lost_ranges()
+    }
+
     fn verify(&self, cf: Cf, key: &[u8]) -> Result<u64> {
         self.engine.verify(cf, key)
     }

@@ -15,6 +15,7 @@ use std::sync::atomic::Ordering;
 use super::logfile::LogFile;
 use super::manifest::Listed;
 use super::memtable::Memtable;
+use super::mend::pick_patched;
 use super::pick::{Pick, fit, pick, reclaim, whole_range};
 use super::ranges::Ranges;
 use super::rewrite::{Below, Inputs, Rewrite, Target};
@@ -98,6 +99,7 @@ impl Shared {
 
     /// The same; with `needs_space`, also a merge that only frees space.
     pub(super) fn begin_merge_for(&self, needs_space: bool) -> Option<Job> {
+        self.patch_tables();
         let room = self.merge_room();
         let mut running = self.running.lock();
         // Before the log has begun, recovered batches are not known to be durable.
@@ -118,7 +120,8 @@ impl Shared {
             let tree = version.tree(cf);
             let reclaiming = || reclaim(tree, &self.options, self.horizon().oldest());
             let reclaiming = needs_space.then(reclaiming).flatten();
-            let due = reclaiming.or_else(|| pick(tree, &self.options));
+            let urgent = reclaiming.or_else(|| pick_patched(tree, &self.options));
+            let due = urgent.or_else(|| pick(tree, &self.options));
             Some((cf, due.or_else(|| self.pick_for_scans(&version, cf))?))
         });
         let (cf, pick) = picks.max_by(|a, b| a.1.score.total_cmp(&b.1.score))?;
@@ -144,9 +147,7 @@ impl Shared {
     fn pick_removed(&self, version: &Version) -> Option<(Cf, Pick)> {
         Cf::ALL.into_iter().find_map(|cf| {
             let tables = || version.tree(cf).tables().map(|(_, table)| table);
-            let mems: Vec<_> = version.mems.iter().map(|mem| mem.ranges(cf)).collect();
-            let ranges = tables().map(|table| &*table.facts.ranges);
-            let ranges = Ranges::merged(ranges.chain(mems.iter().map(|ranges| &***ranges)));
+            let ranges = version.removed_ranges(cf);
             // Every reader must see the removal.
             let oldest = self.horizon().oldest();
             let is_removed = |table: &&Arc<Table>| {
@@ -202,7 +203,7 @@ impl Shared {
     }
 
     /// Returns the current horizon of readers.
-    fn horizon(&self) -> crate::index::Horizon {
+    pub(super) fn horizon(&self) -> crate::index::Horizon {
         self.registry.horizon(self.visible.load(Ordering::SeqCst))
     }
 

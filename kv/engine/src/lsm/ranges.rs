@@ -139,6 +139,23 @@ impl Ranges {
         false
     }
 
+    /// Returns the parts of a range that no removal after `seq` covers.
+    pub(super) fn untouched_since(&self, mut rest: Range, seq: u64) -> Vec<Range> {
+        let mut parts = Vec::new();
+        let inside = self.clipped(Some(&rest.start), rest.end.as_deref());
+        for piece in inside.0.into_iter().filter(|piece| piece.seqs[0] > seq) {
+            if rest.start < piece.start {
+                parts.push(Range::new(rest.start, piece.start));
+            }
+            match piece.end {
+                Some(end) if rest.end.as_ref() != Some(&end) => rest.start = end,
+                _ => return parts,
+            }
+        }
+        parts.push(rest);
+        parts
+    }
+
     /// The newest removal of a key up to `seq`; 0 if there is none.
     pub(super) fn newest(&self, key: &[u8], seq: u64) -> u64 {
         if self.0.is_empty() {

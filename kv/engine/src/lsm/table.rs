@@ -16,6 +16,7 @@
 //! - Everything in it is at least `low` and below `high`, removed ranges included.
 
 mod cursor;
+mod holes;
 mod writer;
 
 use std::io;
@@ -24,6 +25,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
+use parking_lot::Mutex;
 use wal::{File, OpenMode};
 
 pub(super) use cursor::{Blocks, TableCursor};
@@ -49,8 +51,9 @@ pub(super) struct Table {
     pub(super) len: u64,
     /// Whether a job rewrites it at the moment.
     pub(super) busy: AtomicBool,
-    /// Whether a part of it could not be read: it is left as it is until all in it is removed.
+    /// Whether a part of it could not be read: it is left as it is until the keys of that part are removed.
     pub(super) damaged: AtomicBool,
+    holes: Mutex<holes::Holes>,
     /// Whether the cache has been given entries of it.
     cached: AtomicBool,
     file: Arc<dyn File>,
@@ -93,7 +96,19 @@ impl Table {
         let (facts, groups) =
             parsed.ok_or_else(|| corrupt(&path, place.offset, "the table's meta is malformed"))?;
         let [busy, damaged, cached] = [false; 3].map(AtomicBool::new);
-        Ok(Table { id, path, facts, len, busy, damaged, cached, file, salt, groups })
+        Ok(Table {
+            id,
+            path,
+            facts,
+            len,
+            busy,
+            damaged,
+            holes: Mutex::default(),
+            cached,
+            file,
+            salt,
+            groups,
+        })
     }
 
     /// Bytes that it takes in memory, blocks aside.
@@ -145,10 +160,7 @@ impl Table {
     fn read(&self, kind: BlockKind, place: Place, may_wait: bool) -> Result<Bytes> {
         let (file, path) = (&*self.file, &self.path);
         let read = read(file, path, self.len, self.salt, kind, place, may_wait);
-        if matches!(read, Err(Error::Corrupt { .. })) {
-            self.damaged.store(true, Ordering::Relaxed);
-        }
-        read.map(Bytes::from)
+        read.or_else(|error| self.read_failed(kind, place, error)).map(Bytes::from)
     }
 
     fn group(&self, access: Access<'_>, number: usize) -> Result<Arc<Group>> {

@@ -15,6 +15,7 @@ use bytes::Bytes;
 
 use super::filter;
 use super::memtable::{Memtable, Probe};
+use super::ranges::Ranges;
 use super::table::{Access, Table};
 use crate::{Cf, Result};
 
@@ -132,6 +133,13 @@ pub(super) struct Wanted<'a> {
 impl Version {
     pub(super) fn tree(&self, cf: Cf) -> &Tree {
         &self.trees[cf.index()]
+    }
+
+    /// Returns the range tombstones of all memtables and tables of a column family.
+    pub(super) fn removed_ranges(&self, cf: Cf) -> Ranges {
+        let mems: Vec<_> = self.mems.iter().map(|mem| mem.ranges(cf)).collect();
+        let tables = self.tree(cf).tables().map(|(_, table)| &*table.facts.ranges);
+        Ranges::merged(tables.chain(mems.iter().map(|ranges| &***ranges)))
     }
 
     /// Returns the value of a key as of `wanted.seq`; `None` if it is absent or deleted.

@@ -53,6 +53,7 @@ pub(super) struct Parts<'a, R> {
 /// The state of the policies.
 #[derive(Debug)]
 pub(super) struct Maintenance {
+    engine: Arc<dyn Engine>,
     space: Space,
     sweeps: Sweeps,
     growth: Growth,
@@ -65,6 +66,7 @@ impl Maintenance {
     pub(super) fn new(engine: &Arc<dyn Engine>, options: &ClusterOptions) -> Maintenance {
         Maintenance {
             space: Space::new(Room::new(options.reserve_bytes, options.election_ticks)),
+            engine: Arc::clone(engine),
             sweeps: Sweeps::new(Arc::clone(engine)),
             growth: Growth::new(Arc::clone(engine), options.scheduled),
             scheduling: options.scheduled.map(Scheduling::new),
@@ -83,7 +85,7 @@ impl Maintenance {
     /// Begins the work that is due at this tick.
     pub(super) fn tick<R>(&mut self, parts: &mut Parts<'_, R>) {
         self.space.tick(parts);
-        damage::tick(parts);
+        damage::tick(parts, &*self.engine);
         let shortage = self.room().shortage();
         if shortage != Some(Shortage::Full) {
             self.sweeps.tick(parts);

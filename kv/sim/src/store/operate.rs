@@ -93,6 +93,25 @@ impl Store {
         }
     }
 
+    /// Gives lsm the time that its threads have in an idle server. Like an operator, it stops a store that has lost keys
+    /// which no snapshot brings back.
+    pub(super) fn mend(&mut self) {
+        if self.disk.engine.view().is_ok_and(|view| view.has_keys_in_memory()) {
+            return;
+        }
+        // The threads try again after an error.
+        let _ = self.merge_all();
+        let is_beyond_repair = |(cf, range): &(Cf, engine::Range)| {
+            matches!(cf, Cf::Raft | Cf::Expiry)
+                || self.regions().is_none_or(|store| store.region_of(&range.start).is_none())
+        };
+        if self.disk.engine.lost_ranges().iter().any(is_beyond_repair) {
+            let reason = "keys outside the store's regions are damaged";
+            self.suspicions.fails(reason);
+            self.node.report(node::Report::Failed(reason.to_owned()));
+        }
+    }
+
     /// Puts a pair into the engine behind the back of the region: it can be read, and is wrong.
     ///
     /// # Errors

@@ -5,6 +5,7 @@ use std::path::Path;
 use raftstore::RegionStatus;
 use tinykv_sim::disk::Disk;
 use tinykv_sim::history::Answer;
+use tinykv_sim::process::Process;
 use tinykv_sim::queue::{MILLI, SECOND};
 use tinykv_sim::scenario::Scenario;
 use wal::{Damage, Fs, OpenMode};
@@ -262,6 +263,31 @@ fn a_check_finds_damaged_data_that_nobody_reads() {
         assert!(is_damaged(&script, victim), "seed {seed}, store {victim}");
         script.until("it is repaired", |script| !is_damaged(script, victim));
         assert!(holds(&script, victim, "value in a segment"), "seed {seed}, store {victim}");
+        script.end();
+    }
+}
+
+/// A table of lsm holds keys of several regions, and a scan that fails does not say which are lost.
+#[test]
+fn a_damaged_block_of_lsm_is_fetched_for_every_region_in_it() {
+    for seed in 0..4 {
+        let mut scenario = Scenario::calm(seed, 3);
+        let features = [("lsm", 0b1110), ("regions", 2), ("engine_segment_bytes", 4096)];
+        scenario.features.extend(features.map(|(name, value)| (name.to_owned(), value)));
+        let mut script = Cluster::new(&scenario);
+        script.call(&[1, 2, 3], &put("a", "first region"));
+        script.call(&[1, 2, 3], &put("y", "SECOND-REGION"));
+        for round in 0..8 {
+            script.call(&[1, 2, 3], &put("z", &format!("{round}{}", "-".repeat(2000))));
+        }
+        script.with(3, |program| program.merge_all()).unwrap();
+        damage_in("data", script.disk(3), b"SECOND-REGION");
+        script.stop(3);
+        script.start(3);
+        let sound = |script: &Cluster<'_>| script.store(3).states().unwrap().len();
+        assert_eq!(sound(&script), 0, "seed {seed}");
+        script.until("both regions can be read", |script| sound(script) == 2);
+        assert_eq!(script.peek(3, "y").as_deref(), Some("SECOND-REGION"));
         script.end();
     }
 }

@@ -261,6 +261,7 @@ impl TableWriter {
             len: self.offset,
             busy: AtomicBool::new(false),
             damaged: AtomicBool::new(false),
+            holes: parking_lot::Mutex::default(),
             cached: AtomicBool::new(self.cache.is_some()),
             file,
             salt: self.salt,

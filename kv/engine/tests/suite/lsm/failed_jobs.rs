@@ -94,6 +94,57 @@ fn a_damaged_table_goes_once_all_in_it_is_removed() {
     assert_eq!(all().unwrap(), [("key 07".into(), "new".into())]);
 }
 
+/// Whichever block is damaged, replacing the lost ranges is enough, and the table's other keys stay.
+#[test]
+fn a_damaged_table_is_rewritten_once_its_lost_ranges_are_removed() {
+    let pairs = |view: &dyn tinykv_engine::View| {
+        view.iter(Cf::Default, Range::all(), Direction::Forward).collect::<Result<Vec<_>, _>>()
+    };
+    let mut losses = std::collections::BTreeSet::new();
+    for percent in 0..100 {
+        let fs = MemFs::new();
+        let options = Options { block_bytes: 512, cache_bytes: 0, ..calm() };
+        let open = || lsm::open(Arc::new(fs.clone()), FOLDER, options.clone()).unwrap();
+        let engine = open();
+        add_table(&engine, 0);
+        if percent % 2 == 1 {
+            engine.merge().unwrap();
+        }
+        let (view, table) = (engine.view().unwrap(), tables(&fs).remove(0));
+        let whole = pairs(&*view).unwrap();
+        let offset = fs.open(&table, wal::OpenMode::Read).unwrap().len().unwrap() * percent / 100;
+        assert!(Damage::FlipBit { offset, bit: 3 }.apply(&fs, &table).unwrap());
+        if pairs(&*view).is_ok() {
+            // The end of a table is read only when it is opened.
+            continue;
+        }
+        maintain(&engine).unwrap();
+        let [(Cf::Default, lost)] = &engine.lost_ranges()[..] else { panic!("at {percent}%") };
+        losses.insert(whole.iter().filter(|(key, _)| lost.contains(key)).count());
+        let replace = |range: Range| {
+            let mut batch = Batch::new();
+            batch.delete_range(Cf::Default, range.clone());
+            for (key, value) in whole.iter().filter(|(key, _)| range.contains(key)) {
+                batch.put(Cf::Default, key.clone(), value.clone());
+            }
+            write(&engine, &batch);
+            maintain(&engine).unwrap();
+        };
+        let rest = Range { start: [&lost.start[..], b"+"].concat().into(), end: lost.end.clone() };
+        replace(Range::new(lost.start.clone(), rest.start.clone()));
+        assert_eq!(engine.lost_ranges(), [(Cf::Default, rest.clone())]);
+        replace(rest);
+        assert_eq!(engine.lost_ranges(), []);
+        assert!(pairs(&*view).is_err(), "an older view must not miss keys");
+        drop(view);
+        maintain(&engine).unwrap();
+        assert!(!tables(&fs).contains(&table), "at {percent}%");
+        drop(engine);
+        assert_eq!(pairs(&*open().view().unwrap()).unwrap(), whole, "at {percent}%");
+    }
+    assert!(losses.first() < Some(&6) && losses.last() > Some(&6), "blocks and groups: {losses:?}");
+}
+
 /// A new table that cannot be opened because too many files are open is removed.
 #[test]
 fn a_table_that_cannot_be_opened_leaves_no_file() {

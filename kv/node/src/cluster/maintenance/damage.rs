@@ -8,7 +8,7 @@
 //!
 //! The raft store repairs followers only. Where no other store can lead, what can be read is served.
 
-use engine::{Cf, Unreadable};
+use engine::{Cf, Engine, Range, Unreadable};
 use proto::peer::RegionId;
 use raftstore::DataState;
 use raftstore::format::decode_region_key;
@@ -35,6 +35,19 @@ pub(in crate::cluster) fn found_unreadable(regions: &mut Regions, keys: Vec<Unre
     }
 }
 
+/// Repairs every region with keys in a lost range: none of them can be scanned until all are replaced.
+fn found_lost(regions: &mut Regions, cf: Cf, lost: &Range) {
+    // A snapshot removes no range of these.
+    if matches!(cf, Cf::Raft | Cf::Expiry) {
+        return;
+    }
+    let all = regions.regions().filter_map(|region| regions.region(region));
+    let hit = all.filter(|region| region.contains(&lost.start) || lost.contains(&region.start));
+    for region in hit.map(|region| region.id).collect::<Vec<_>>() {
+        regions.found_damaged(region, format!("keys of the column family {cf} cannot be read"));
+    }
+}
+
 /// Handles damage that was found or repaired.
 pub(in crate::cluster) fn changed<R>(parts: &mut Parts<'_, R>, region: RegionId, state: DataState) {
     match state {
@@ -48,10 +61,13 @@ pub(in crate::cluster) fn changed<R>(parts: &mut Parts<'_, R>, region: RegionId,
     }
 }
 
-/// Asks other stores in turn to lead the damaged regions that this store leads.
-pub(super) fn tick<R>(parts: &mut Parts<'_, R>) {
+/// Looks for lost ranges, and asks other stores in turn to lead the damaged regions that this store leads.
+pub(super) fn tick<R>(parts: &mut Parts<'_, R>, engine: &dyn Engine) {
     if !parts.now.ticks.is_multiple_of(TRANSFER_TICKS) {
         return;
+    }
+    for (cf, range) in engine.lost_ranges() {
+        found_lost(parts.shards.regions_mut(), cf, &range);
     }
     let turn = usize::try_from(parts.now.ticks / TRANSFER_TICKS).unwrap_or_default();
     let regions = parts.shards.regions();
