@@ -75,7 +75,8 @@ impl<P: Process> World<'_, P> {
                 world.last_asks.is_empty()
                     && world.clients.values().all(|it| it.left.is_empty() && it.waits.is_none())
             };
-            if !self.run_until(end, done)? {
+            // A store may come upon damage this late, and refuse its disk.
+            if !self.run_until(end, |world| done(world) || world.stores[&store].lost)? {
                 let next = self.last_asks.last().map(Ask::short).unwrap_or_default();
                 self.be_patient(
                     end + 1,
