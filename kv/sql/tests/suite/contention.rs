@@ -246,7 +246,9 @@ fn a_row_that_is_only_locked_is_written_again_now_and_then() {
 fn children_of_one_parent_meet_no_conflicts_in_the_stores() {
     let mut world = World::new();
     let create = "CREATE TABLE c (id INT PRIMARY KEY, p INT, FOREIGN KEY (p) REFERENCES t (id))";
-    execute(&mut world.other, create).unwrap();
+    // The other server would claim the schema lease, and this one's first commits would take two phases.
+    execute(&mut world.server.connect(), create).unwrap();
+    world.writes.lock().clear();
     let insert = |id| format!("INSERT INTO c VALUES ({id}, {})", 1 + id / 40);
     (0..40).for_each(|id| world.server.start(&insert(id)));
     assert_eq!(world.server.finish(), ["1 affected"; 40]);
