@@ -93,7 +93,7 @@ impl Store {
         }
     }
 
-    /// Gives lsm the time that its threads have in an idle server. Like an operator, it stops a store that has lost keys
+    /// Runs the merges of lsm, as its threads do in an idle server. Like an operator, it stops a store that has lost keys
     /// which no snapshot brings back.
     pub(super) fn mend(&mut self) {
         if self.disk.engine.view().is_ok_and(|view| view.has_keys_in_memory()) {
