@@ -145,6 +145,12 @@ pub trait Engine: Debug + Send + Sync + 'static {
         Vec::new()
     }
 
+    /// Returns the [lost ranges](Engine::lost_ranges) after the engine has searched the files in which reads have failed, and
+    /// has given up the damage that was removed. It may wait for the disk.
+    fn locate_damage(&self) -> Vec<(Cf, Range)> {
+        self.lost_ranges()
+    }
+
     /// All keys as they are now. It stays valid, whatever is written or merged meanwhile.
     ///
     /// # Errors

@@ -411,6 +411,11 @@ impl Engine for Lsm {
         self.shared.lost_ranges()
     }
 
+    fn locate_damage(&self) -> Vec<(Cf, Range)> {
+        self.shared.patch_tables();
+        self.shared.lost_ranges()
+    }
+
     fn verify(&self, cf: Cf, key: &[u8]) -> Result<u64> {
         let access = Access { verifies: true, ..self.shared.access(true) };
         let value = self.shared.get(cf, key, access)?;

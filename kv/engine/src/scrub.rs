@@ -60,7 +60,11 @@ pub fn scrub(engine: &dyn Engine, position: &ScrubPosition, bytes_max: u64) -> R
                 }
                 Err(error) => {
                     // The key before may belong to another region.
-                    let lost = engine.lost_ranges().into_iter().find(|(of, _)| *of == cf);
+                    let lost = engine.locate_damage().into_iter().find(|(of, _)| *of == cf);
+                    if lost.is_none() && is_mended(engine, cf, &last)? {
+                        scrub.next = Some(ScrubPosition(Some((cf, last))));
+                        return Ok(scrub);
+                    }
                     last = lost.map_or(last, |(_, range)| range.start);
                     Err(error)
                 }
@@ -72,4 +76,10 @@ pub fn scrub(engine: &dyn Engine, position: &ScrubPosition, bytes_max: u64) -> R
         }
     }
     Ok(scrub)
+}
+
+/// Whether a new view can step past a key, at which a scan has failed.
+fn is_mended(engine: &dyn Engine, cf: Cf, key: &Bytes) -> Result<bool> {
+    let (view, range) = (engine.view()?, Range { start: key.clone(), end: None });
+    Ok(view.keys(cf, range, Direction::Forward).take(2).all(|key| key.is_ok()))
 }

@@ -163,6 +163,10 @@ impl Engine for Gaps {
         self.engine.lost_ranges()
     }
 
+    fn locate_damage(&self) -> Vec<(Cf, engine::Range)> {
+        self.engine.locate_damage()
+    }
+
     fn verify(&self, cf: Cf, key: &[u8]) -> Result<u64> {
         self.engine.verify(cf, key)
     }

@@ -198,29 +198,42 @@ impl Table {
     /// Reads all of it, and calls `damage` with each block that is damaged. Returns the bytes that
     /// are right.
     pub(super) fn verify(&self, mut damage: impl FnMut(u64, String)) -> Result<u64> {
-        let access = Access { cache: None, may_wait: true, verifies: true };
         let mut bytes = self.len - FOOT as u64;
-        let mut absorb = |place: Place, found: Result<()>| match found {
-            Ok(()) => Ok(()),
+        self.read_blocks(|place, _, read| match read {
             Err(Error::Corrupt { offset, reason, .. }) => {
                 bytes -= u64::from(place.len).min(bytes);
                 damage(offset, reason);
                 Ok(())
             }
-            Err(error) => Err(error),
-        };
+            other => other,
+        })?;
+        Ok(bytes)
+    }
+
+    /// Reads each block of entries from the disk, and passes on its place, its last key and the result. A group that cannot
+    /// be read stands for all its blocks.
+    fn read_blocks<E>(
+        &self,
+        mut visit: impl FnMut(Place, &[u8], Result<()>) -> std::result::Result<(), E>,
+    ) -> std::result::Result<(), E> {
+        let access = Access { cache: None, may_wait: true, verifies: true };
         for number in 0..self.groups.len() {
-            let place = self.groups.place(number);
             match self.group(access, number) {
                 Ok(group) => {
-                    for &place in group.index.places() {
-                        absorb(place, self.entries(access, place).map(|_| ()))?;
+                    for (block, &place) in group.index.places().iter().enumerate() {
+                        visit(
+                            place,
+                            group.index.key(block),
+                            self.entries(access, place).map(drop),
+                        )?;
                     }
                 }
-                Err(error) => absorb(place, Err(error))?,
+                Err(error) => {
+                    visit(self.groups.place(number), self.groups.key(number), Err(error))?
+                }
             }
         }
-        Ok(bytes)
+        Ok(())
     }
 
     /// Marks it as rewritten by a job, unless another one does.

@@ -1,6 +1,7 @@
 //! The unreadable blocks of a table: [`Holes`].
 
 use std::collections::BTreeMap;
+use std::convert::Infallible;
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
@@ -10,7 +11,7 @@ use super::super::entries::EntriesBuilder;
 use super::super::filter;
 use super::super::group::Group;
 use super::super::index::IndexBuilder;
-use super::{Access, Table};
+use super::Table;
 use crate::{Error, Range, Result};
 
 /// The known holes of a table.
@@ -74,23 +75,14 @@ impl Table {
         if self.holes.lock().is_complete {
             return;
         }
-        let access = Access { cache: None, may_wait: true, verifies: true };
         let (mut found, mut before) = (Vec::new(), self.facts.low.clone());
-        let mut pass = |place: Place, last: &[u8], is_readable: bool| {
+        let Ok(()) = self.read_blocks::<Infallible>(|place, last, read| {
             let first = std::mem::replace(&mut before, Bytes::copy_from_slice(last));
-            if !is_readable {
+            if read.is_err() {
                 found.push((place.offset, Hole { first, last: before.clone(), is_patched: false }));
             }
-        };
-        for number in 0..self.groups.len() {
-            let Ok(group) = self.group(access, number) else {
-                pass(self.groups.place(number), self.groups.key(number), false);
-                continue;
-            };
-            for (block, &place) in group.index.places().iter().enumerate() {
-                pass(place, group.index.key(block), self.entries(access, place).is_ok());
-            }
-        }
+            Ok(())
+        });
         let mut holes = self.holes.lock();
         for (offset, hole) in found {
             holes.by_offset.entry(offset).or_insert(hole);

@@ -145,6 +145,32 @@ fn a_damaged_table_is_rewritten_once_its_lost_ranges_are_removed() {
     assert!(losses.first() < Some(&6) && losses.last() > Some(&6), "blocks and groups: {losses:?}");
 }
 
+/// A guess would have a store fetch a sound region, or the one that it has just fetched.
+#[test]
+fn a_scrub_reports_lost_keys_until_they_are_removed_without_waiting_for_a_merge() {
+    let fs = MemFs::new();
+    let options = Options { block_bytes: 512, cache_bytes: 0, ..calm() };
+    let engine = lsm::open(Arc::new(fs.clone()), FOLDER, options).unwrap();
+    add_table(&engine, 0);
+    damage(&fs, &tables(&fs)[0]);
+    let scrub = || {
+        let (mut next, mut keys) = (Some(ScrubPosition::default()), Vec::new());
+        while let Some(position) = next {
+            let found = tinykv_engine::scrub(&engine, &position, 1000).unwrap();
+            keys.extend(found.unreadable.into_iter().map(|it| it.key));
+            next = found.next;
+        }
+        keys
+    };
+    let reported = scrub();
+    let [(Cf::Default, lost)] = &engine.lost_ranges()[..] else {
+        panic!("{reported:?} is a guess")
+    };
+    assert_eq!(reported, std::slice::from_ref(&lost.start));
+    write(&engine, Batch::new().delete_range(Cf::Default, lost.clone()));
+    assert_eq!(scrub(), Vec::<Bytes>::new());
+}
+
 /// A new table that cannot be opened because too many files are open is removed.
 #[test]
 fn a_table_that_cannot_be_opened_leaves_no_file() {
