@@ -200,14 +200,17 @@ pub(crate) fn sweep(view: &dyn View, now: Time) -> engine::Result<Slice> {
 }
 
 /// Returns which column families hold a key that may expire, by [`Cf::index`]. That of elements counts if it has any key.
+/// So does one that is damaged: a store must start in order to repair it.
 pub(crate) fn expiring(view: &dyn View) -> engine::Result<[bool; Cf::ALL.len()]> {
     let mut expiring = [false; Cf::ALL.len()];
+    let may_have_keys = |cf, range| match view.keys(cf, range, Direction::Forward).next() {
+        Some(Err(error)) if !error.is_unreadable() => Err(error),
+        first => Ok(first.is_some()),
+    };
     for cf in RAW_CFS {
-        let first = view.keys(Cf::Expiry, expiry_range_all(cf), Direction::Forward).next();
-        expiring[cf.index()] = first.transpose()?.is_some();
+        expiring[cf.index()] = may_have_keys(Cf::Expiry, expiry_range_all(cf))?;
     }
-    let first = view.keys(ELEMENTS, encode_range(b"", None), Direction::Forward).next();
-    expiring[ELEMENTS.index()] |= first.transpose()?.is_some();
+    expiring[ELEMENTS.index()] |= may_have_keys(ELEMENTS, encode_range(b"", None))?;
     Ok(expiring)
 }
 

@@ -1,17 +1,20 @@
 //! The state machine of the replicated log: how commands are grouped must not show, nor what one
 //! replica keeps beside them.
 
+use std::path::Path;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use engine::{Cf, Direction, Durability, Engine, Memory, Range};
+use engine::{Batch, Cf, Direction, Durability, Engine, Memory, Range, lsm};
 use proto::peer::Region;
 use proto::txn::{self, PessimisticLock, Timestamp};
 use raftstore::{StateMachine, Timed};
-use tinykv_node::format::CLUSTER_VALUE_BYTES_MAX;
+use tinykv_node::format::{CLUSTER_VALUE_BYTES_MAX, encode_key};
 use tinykv_node::{
     Chunk, Command, Expiry, Failure, RawMachine, Read, Response, Time, Write, encode_chunk,
 };
+use types::layout::{ELEMENTS, element_key};
+use wal::{Damage, Fs, MemFs};
 
 type Local = Arc<Chunk>;
 
@@ -248,4 +251,22 @@ fn entries_are_collected_only_while_they_are_stale() {
     let left = view.keys(Cf::Expiry, Range::all(), Direction::Forward);
     let left: Vec<Bytes> = left.map(|it| it.expect("memory can be read")).collect();
     assert_eq!(left, entries[..1]);
+}
+
+/// The machine is reset when a store starts, and after each snapshot. Failing there would rule out the repair.
+#[test]
+fn damaged_elements_do_not_keep_a_machine_from_starting() {
+    let (fs, folder) = (MemFs::new(), Path::new("data"));
+    let options = lsm::Options { background: false, cache_bytes: 0, ..lsm::Options::default() };
+    let engine = lsm::open(Arc::new(fs.clone()), folder, options).unwrap();
+    let mut batch = Batch::new();
+    batch.put(ELEMENTS, encode_key(&element_key(b"hash", 1, b"field")), "value");
+    engine.write(batch, Durability::Always).unwrap();
+    engine.merge().unwrap();
+    let is_table = |name: &_| Path::extension(name).is_some_and(|it| it == "tab");
+    let table = fs.list(folder).unwrap().into_iter().find(|it| is_table(it)).unwrap();
+    assert!(Damage::FlipBit { offset: 8, bit: 3 }.apply(&fs, &folder.join(table)).unwrap());
+    let first = engine.view().unwrap().keys(ELEMENTS, Range::all(), Direction::Forward).next();
+    assert!(first.unwrap().unwrap_err().is_unreadable());
+    RawMachine::default().reset(&engine).unwrap();
 }
