@@ -224,6 +224,10 @@ impl<R> Raft<R> {
         self.shards.skip_gaps(gaps);
     }
 
+    pub(crate) fn set_engine_margin(&mut self, bytes: u64) {
+        self.maintenance.room_mut().set_margin(bytes);
+    }
+
     pub(crate) fn bound_timestamps(&mut self) {
         if self.has_scheduler {
             self.router.bound_timestamps();

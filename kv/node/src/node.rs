@@ -271,6 +271,14 @@ impl<R> Node<R> {
         }
     }
 
+    /// Sets the bytes of the disk that the engine keeps free. A store of a cluster that is short of space admits no
+    /// transaction into them: a committed entry that the engine refuses would hold up the removals behind it.
+    pub fn set_engine_margin(&mut self, bytes: u64) {
+        if let Node::Raft(raft) = self {
+            raft.set_engine_margin(bytes);
+        }
+    }
+
     /// Lets the scans of transactions skip deleted keys. `gaps` must be the engine that the applier writes.
     pub fn skip_gaps(&mut self, gaps: Arc<txn::Gaps>) {
         if let Node::Raft(raft) = self {

@@ -11,8 +11,9 @@
 //! writes in order, and retry them. Nothing that is pending was promised or answered. When space is
 //! available again, the store resumes without intervention.
 //!
-//! A transaction removes a key by adding a version. Such transactions, and the steps that end others, may therefore
-//! borrow half of the reserve.
+//! A transaction removes a key by adding a version. Such transactions may therefore borrow from the reserve, down to
+//! just above the margin that the engine keeps free. Their locks get half of that loan, so that the other half is left for
+//! the steps that remove the locks.
 //!
 //! A cluster must not fill its own disks: a committed entry that finds no room holds up the removals behind it. So
 //! a leader counts the writes that the last measurement has not seen, and lets further ones wait for the next
@@ -43,6 +44,12 @@ pub(super) const TRANSFER_TICKS: u64 = 50;
 const RESERVE_BYTES: u64 = 512 << 20;
 const RESERVED_PART: u64 = 10;
 
+/// The engine's margin is taken to be at least this part of the reserve, as it is on a small disk.
+const MARGIN_PART: u64 = 4;
+
+/// This part of the reserve above the margin is not lent, since a write takes more space than its keys and values.
+const UNLENT_PART: u64 = 8;
+
 /// The space is measured again once this part of the reserve was logged, and at least these bytes.
 const UNMEASURED_PART: u64 = 8;
 const UNMEASURED_BYTES_MIN: u64 = 128 << 10;
@@ -71,7 +78,10 @@ pub(super) struct Room {
     disk: (u64, u64),
     /// Free bytes above the reserve; `None` if they are unknown.
     spare_bytes: Option<u64>,
-    /// Free bytes above half of the reserve.
+    /// Bytes that the engine keeps free of puts, even of committed ones.
+    margin_bytes: u64,
+    /// Free bytes that transactions may still borrow for their locks, and for the steps that end them.
+    lock_loan_bytes: u64,
     loan_bytes: u64,
     /// Bytes of proposed writes that the last measurement may not have seen, and the same for one in flight.
     promised_bytes: u64,
@@ -118,6 +128,10 @@ impl Room {
         Room { reserve_bytes, election_ticks: u64::from(election_ticks), ..Room::default() }
     }
 
+    pub(super) fn set_margin(&mut self, bytes: u64) {
+        self.margin_bytes = bytes;
+    }
+
     /// Records a measurement.
     pub(super) fn measured(&mut self, report: RoomReport) {
         self.log_is_full = report.log_is_full;
@@ -132,7 +146,10 @@ impl Room {
         let free = free.saturating_sub(report.unapplied_bytes);
         self.is_low = free < wanted;
         self.spare_bytes = Some(free.saturating_sub(reserve));
-        self.loan_bytes = free.saturating_sub(reserve / 2);
+        let usable = reserve.saturating_sub(self.margin_bytes.max(reserve / MARGIN_PART));
+        let lent = usable - usable / UNLENT_PART;
+        self.lock_loan_bytes = free.saturating_sub(reserve - lent / 2);
+        self.loan_bytes = free.saturating_sub(reserve - lent);
         self.promised_bytes = self.next_promised_bytes.take().unwrap_or(self.promised_bytes);
     }
 
@@ -239,10 +256,12 @@ impl Room {
             let waits = self.is_overbooked() && Need::of(chunk) > Need::Nothing;
             return if waits { WriteDecision::Wait } else { WriteDecision::Admit };
         };
-        match (short.of, Need::of(chunk)) {
+        let need = Need::of(chunk);
+        let loan = if need == Need::Ending { self.loan_bytes } else { self.lock_loan_bytes };
+        match (short.of, need) {
             (Shortage::Low, Need::Nothing) => return WriteDecision::Admit,
-            (Shortage::Low, Need::Passing) if self.loan_bytes > 0 => {
-                let waits = self.promised_bytes > self.loan_bytes;
+            (Shortage::Low, Need::Ending | Need::Passing) if loan > 0 => {
+                let waits = self.promised_bytes > loan;
                 return if waits { WriteDecision::Wait } else { WriteDecision::Admit };
             }
             // A merge or a purge of the log may be about to give space back.

@@ -38,11 +38,15 @@ fn writes_that_outrun_the_measurements_wait_for_the_next_one() {
     assert_eq!(cluster.answers.values().flatten().count(), 11);
 }
 
-/// Whether a step is executed while every store has this percentage of its reserve free.
-fn is_executed(step: txn::Write, percent: u64) -> bool {
+/// Whether a step is executed while every store has a percentage of its reserve free, of which its engine keeps another.
+fn is_executed(step: txn::Write, percent: u64, margin_percent: u64) -> bool {
     let mut world = World::new(in_memory);
     world.run(Prewrite { mode: CommitMode::TwoPhase, ..commit(&["a"], 110) });
     for store in STORES {
+        world
+            .cluster
+            .node(store)
+            .set_engine_margin(disk_reserve(DISK_BYTES) * margin_percent / 100);
         let disk = Some((DISK_BYTES, disk_reserve(DISK_BYTES) * percent / 100));
         let report = RoomReport { disk, unapplied_bytes: 0, log_is_full: false };
         world.cluster.node(store).report(Report::Room(report));
@@ -60,19 +64,29 @@ fn transactions_can_make_room_on_a_short_disk() {
     let mut delete = commit(&["b", "c"], 200);
     delete.mutations[0].op = Op::Delete;
     let cases = [
-        (txn::Write::DestroyRange { start: start.clone(), end: None }, [true, true]),
-        (txn::Write::CollectGarbage { start, end, limit: 10, safe_point }, [true, true]),
-        (txn::Write::Commit { keys, start_ts, commit_ts }, [true, false]),
-        (status("a", 110).into(), [true, false]),
-        (lock(&["b"], 200).into(), [true, false]),
-        (delete.into(), [true, false]),
-        (commit(&["b"], 200).into(), [false, false]),
+        (txn::Write::DestroyRange { start: start.clone(), end: None }, [true; 3]),
+        (txn::Write::CollectGarbage { start, end, limit: 10, safe_point }, [true; 3]),
+        // Locks that have taken their share can still be removed.
+        (txn::Write::Rollback { keys: keys.clone(), start_ts }, [true, true, false]),
+        (txn::Write::Commit { keys, start_ts, commit_ts }, [true, true, false]),
+        (status("a", 110).into(), [true, true, false]),
+        (lock(&["b"], 200).into(), [true, false, false]),
+        (delete.into(), [true, false, false]),
+        (commit(&["b"], 200).into(), [false; 3]),
     ];
     for (step, expected) in cases {
         assert_eq!(
-            [90, 40].map(|percent| is_executed(step.clone(), percent)),
+            [90, 40, 20].map(|percent| is_executed(step.clone(), percent, 0)),
             expected,
             "{step:?}"
         );
     }
+}
+
+/// On a large disk, bitcask keeps three quarters of the reserve.
+#[test]
+fn transactions_stay_out_of_the_margin_of_the_engine() {
+    let executed = |step: txn::Write| [95, 85, 70].map(|it| is_executed(step.clone(), it, 75));
+    assert_eq!(executed(lock(&["b"], 200).into()), [true, false, false]);
+    assert_eq!(executed(status("a", 110).into()), [true, true, false]);
 }

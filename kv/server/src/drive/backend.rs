@@ -17,24 +17,40 @@ pub(crate) fn open(config: &Config) -> engine::Result<Arc<dyn Engine>> {
     match config.engine {
         EngineKind::Memory => open_memory(&config.path),
         EngineKind::Bitcask => {
-            let options = bitcask::Options {
-                uid: rand::random(),
-                segment_bytes: config.segment_size.0,
-                cache_bytes: config.cache_size.0,
-                ..bitcask::Options::default()
-            };
-            let disk_bytes = disk_bytes(&config.path);
-            let mut options = options.for_disk(disk_bytes);
-            if config.is_clustered() {
-                options.free_bytes /= CLUSTER_PART;
-                options.merge_below_bytes = wanted_free_bytes(config, disk_bytes);
-            }
-            let fs = RealFs::shared();
-            Ok(Arc::new(bitcask::open(fs, &config.path, options)?))
+            Ok(Arc::new(bitcask::open(RealFs::shared(), &config.path, bitcask_options(config))?))
         }
-        EngineKind::Lsm => open_lsm(config),
+        EngineKind::Lsm => {
+            Ok(Arc::new(lsm::open(RealFs::shared(), &config.path, lsm_options(config))?))
+        }
         EngineKind::RocksDb => open_rocksdb(config),
     }
+}
+
+/// Returns the bytes of the disk that the engine keeps free.
+pub(crate) fn margin_bytes(config: &Config) -> u64 {
+    match config.engine {
+        EngineKind::Bitcask => bitcask_options(config).free_bytes,
+        EngineKind::Lsm => lsm_options(config).free_bytes,
+        #[cfg(feature = "rocksdb")]
+        EngineKind::RocksDb => rocksdb_options(config).free_bytes,
+        _ => 0,
+    }
+}
+
+fn bitcask_options(config: &Config) -> bitcask::Options {
+    let options = bitcask::Options {
+        uid: rand::random(),
+        segment_bytes: config.segment_size.0,
+        cache_bytes: config.cache_size.0,
+        ..bitcask::Options::default()
+    };
+    let disk_bytes = disk_bytes(&config.path);
+    let mut options = options.for_disk(disk_bytes);
+    if config.is_clustered() {
+        options.free_bytes /= CLUSTER_PART;
+        options.merge_below_bytes = wanted_free_bytes(config, disk_bytes);
+    }
+    options
 }
 
 /// Returns the free space that an engine in a cluster works for: the store takes writes again only once more
@@ -52,7 +68,7 @@ pub(crate) fn disk_bytes(folder: &Path) -> u64 {
     room.map_or(u64::MAX, |room| room.total)
 }
 
-fn open_lsm(config: &Config) -> engine::Result<Arc<dyn Engine>> {
+fn lsm_options(config: &Config) -> lsm::Options {
     let defaults = lsm::Options::default();
     // A memtable of lsm corresponds to a segment of bitcask: it becomes one file.
     let memtable_bytes = usize::try_from(config.segment_size.0).unwrap_or(usize::MAX);
@@ -70,7 +86,7 @@ fn open_lsm(config: &Config) -> engine::Result<Arc<dyn Engine>> {
         options.free_bytes /= CLUSTER_PART;
         options.merge_below_bytes = wanted_free_bytes(config, disk_bytes);
     }
-    Ok(Arc::new(lsm::open(RealFs::shared(), &config.path, options)?))
+    options
 }
 
 /// Creates the engine in memory. A folder of another engine is refused, since its data would be
@@ -91,7 +107,12 @@ fn open_memory(path: &Path) -> engine::Result<Arc<dyn Engine>> {
 
 #[cfg(feature = "rocksdb")]
 fn open_rocksdb(config: &Config) -> engine::Result<Arc<dyn Engine>> {
-    use engine::rocksdb::{Options, RocksDb};
+    Ok(Arc::new(engine::rocksdb::RocksDb::open(&config.path, &rocksdb_options(config))?))
+}
+
+#[cfg(feature = "rocksdb")]
+fn rocksdb_options(config: &Config) -> engine::rocksdb::Options {
+    use engine::rocksdb::Options;
 
     let bytes = |size: u64| usize::try_from(size).unwrap_or(usize::MAX);
     let defaults = Options::default();
@@ -109,7 +130,7 @@ fn open_rocksdb(config: &Config) -> engine::Result<Arc<dyn Engine>> {
         options.free_bytes /= 2 * CLUSTER_PART;
         options.compact_below_bytes = wanted_free_bytes(config, disk_bytes);
     }
-    Ok(Arc::new(RocksDb::open(&config.path, &options)?))
+    options
 }
 
 #[cfg(not(feature = "rocksdb"))]

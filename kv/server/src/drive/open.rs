@@ -77,7 +77,12 @@ pub(crate) fn open_engine(config: &Config) -> Result<Arc<dyn Engine>, StartError
     segment_bytes()?;
     wal::create_dir_durably(&RealFs, &config.path)
         .map_err(|source| StartError::Folder { folder: config.path.clone(), source })?;
-    Ok(backend::open(&Config { path: config.path.join("engine"), ..config.clone() })?)
+    Ok(backend::open(&of_engine(config))?)
+}
+
+/// Returns the configuration with the engine's folder as its path.
+fn of_engine(config: &Config) -> Config {
+    Config { path: config.path.join("engine"), ..config.clone() }
 }
 
 impl Opened {
@@ -170,6 +175,7 @@ pub(crate) fn open(
     let mut node = Node::raft(store, Arc::clone(&engine), options);
     node.bound_timestamps();
     node.skip_gaps(gaps);
+    node.set_engine_margin(backend::margin_bytes(&of_engine(config)));
     Ok(Opened { node, raft: Some((wal, applier)), engine, disks, layout })
 }
 

@@ -9,6 +9,8 @@ use crate::raw::command::{Chunk, Command, Write};
 pub(super) enum Need {
     /// It only removes.
     Nothing,
+    /// It ends a transaction, whose locks would otherwise stop reads and garbage collection.
+    Ending,
     /// It takes space until garbage collection frees at least as much.
     Passing,
     /// It adds data.
@@ -48,15 +50,14 @@ impl Need {
                 let puts = count(|op| matches!(op, Op::Put(_) | Op::Insert(_)));
                 if puts <= count(|op| *op == Op::Delete) { Need::Passing } else { Need::Lasting }
             }
-            // Locks that stay would stop reads and garbage collection.
-            Step::PessimisticLock(_)
-            | Step::Commit { .. }
+            Step::PessimisticLock(_) => Need::Passing,
+            Step::Commit { .. }
             | Step::Rollback { .. }
             | Step::Cleanup { .. }
             | Step::CheckTxnStatus(_)
             | Step::CheckSecondaryLocks { .. }
             | Step::ResolveLocks { .. }
-            | Step::Heartbeat { .. } => Need::Passing,
+            | Step::Heartbeat { .. } => Need::Ending,
         }
     }
 }
