@@ -12,8 +12,8 @@ use crate::error::{Cause, Error, Result};
 /// Number of versions that one request looks at.
 const VERSIONS: u32 = 4096;
 
-/// The keys of this many such requests are destroyed at once. bitcask visits each of them, while other writes wait.
-const PIECE_STEPS: u32 = 8;
+/// Maximum number of keys that are destroyed at once. bitcask visits each of them, while other writes wait.
+const PIECE_KEYS: u32 = 32_768;
 
 impl Transactions {
     /// See [`Client::collect_garbage`](crate::Client::collect_garbage).
@@ -24,7 +24,7 @@ impl Transactions {
         let service = ServiceSafePoint::COLLECTOR.to_owned();
         let held = ServiceSafePoint { service, safe_point, ttl_ms: u64::MAX };
         let safe_point = self.safe_point(Request::HoldSafePoint(held)).await?;
-        self.collect(Bytes::new(), None, safe_point).await.map(|_| safe_point)
+        self.collect(Bytes::new(), None, safe_point).await.map(|()| safe_point)
     }
 
     /// Removes the keys from `start` to before `end` with all their versions, without writing a version for each. No
@@ -43,16 +43,35 @@ impl Transactions {
             return Ok(false);
         }
         // From then on its regions refuse older transactions, which would otherwise find the keys absent.
-        let bounds = self.collect(start.clone(), Some(&end), unused_since).await?;
+        self.collect(start.clone(), Some(&end), unused_since).await?;
         // One of them may have committed its primary key here meanwhile.
         self.resolve_all(unused_since).await?;
         let mut start = start;
-        for end in bounds.into_iter().chain([end]) {
-            let part = |start| Write::DestroyRange { start, end: Some(end.clone()) };
+        while start < end {
+            let next = self.end_of_piece(&start, &end).await?;
+            let part = |start| Write::DestroyRange { start, end: Some(next.clone()) };
             self.step_through(start, part).await?;
-            start = end;
+            start = next;
         }
         Ok(true)
+    }
+
+    /// Returns the key after the first [`PIECE_KEYS`] keys of a range, or fewer. Once collected, each has one version.
+    async fn end_of_piece(&self, start: &Bytes, end: &Bytes) -> Result<Bytes> {
+        let scan = |point| Read::Scan {
+            start: start.clone(),
+            end: Some(end.clone()),
+            limit: PIECE_KEYS,
+            reverse: false,
+            keys_only: true,
+            point,
+        };
+        match self.snapshot(self.timestamp().await?).read(scan).await? {
+            Response::Pairs { next, .. } if next.as_ref().is_none_or(|next| next > start) => {
+                Ok(next.unwrap_or_else(|| end.clone()))
+            }
+            _ => Err(unexpected()),
+        }
     }
 
     async fn safe_point(&self, request: Request) -> Result<Timestamp> {
@@ -62,13 +81,13 @@ impl Transactions {
         }
     }
 
-    /// Removes the old versions of a range. Returns keys that divide it into pieces of a bounded size.
+    /// Removes the old versions of a range.
     async fn collect(
         &self,
         start: Bytes,
         end: Option<&Bytes>,
         safe_point: Timestamp,
-    ) -> Result<Vec<Bytes>> {
+    ) -> Result<()> {
         // Resolve locks first: the records that decide their outcome may be collected.
         self.resolve_all(safe_point).await?;
         let part =
@@ -77,23 +96,16 @@ impl Transactions {
     }
 
     /// Takes a step on a range again and again, each time from the key at which the last one has ended.
-    /// Returns one of these keys in [`PIECE_STEPS`].
-    async fn step_through(
-        &self,
-        start: Bytes,
-        part: impl Fn(Bytes) -> Write,
-    ) -> Result<Vec<Bytes>> {
-        let (mut start, mut steps, mut bounds) = (Some(start), 0, Vec::new());
+    async fn step_through(&self, start: Bytes, part: impl Fn(Bytes) -> Write) -> Result<()> {
+        let mut start = Some(start);
         while let Some(first) = start {
             start = match self.step(part(first)).await? {
                 Response::Next(next) => next,
                 Response::Failed(errors) => return Err(failed(errors)),
                 _ => return Err(unexpected()),
             };
-            steps = (steps + 1) % PIECE_STEPS;
-            bounds.extend(start.clone().filter(|_| steps == 0));
         }
-        Ok(bounds)
+        Ok(())
     }
 
     /// Checks that the records of a commit at `earliest` or later cannot have been collected from some keys. Only then does

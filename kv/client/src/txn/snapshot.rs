@@ -157,7 +157,7 @@ impl Snapshot {
         }
     }
 
-    async fn read(&self, read: impl Fn(ReadPoint) -> Read) -> Result<Response> {
+    pub(super) async fn read(&self, read: impl Fn(ReadPoint) -> Read) -> Result<Response> {
         self.read_with(read, None).await
     }
 

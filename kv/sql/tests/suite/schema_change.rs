@@ -304,7 +304,8 @@ fn a_large_table_is_removed_as_a_range_once_the_safe_point_has_passed_its_reader
         stores.advance(1000);
     }
     server.clean_up().unwrap();
-    assert_eq!(*writes.lock(), ["collect", "destroy", "commit"]);
+    // A store returns four keys at a time. It may skip a collection, which therefore cannot bound the pieces.
+    assert_eq!(*writes.lock(), ["collect", "destroy", "destroy", "destroy", "commit"]);
 }
 
 /// Both rows get new handles between the scan of the backfill and its batch, which then skips them as stale.
