@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use super::Planner;
 use super::collation::strength;
+use super::query::ordinal;
 use super::scope::Clause;
 use crate::datum::Type;
 use crate::error::{Result, bail};
@@ -21,6 +22,24 @@ impl Planner<'_> {
             value,
             is_total: self.field("grouping", (Type::INT, Strength::Literal)),
         }
+    }
+
+    /// Returns the constants in the select list that `GROUP BY` names, by position, each with its key. An equal constant
+    /// elsewhere is no key, so these cannot be recognized by their text.
+    pub(super) fn constant_keys(
+        &mut self,
+        group: &[ast::Expr],
+        keys: &[RollupKey],
+    ) -> Result<Vec<(usize, Expr)>> {
+        let (scope, mut constants) = (self.enter(Clause::Row), Vec::new());
+        for (written, key) in group.iter().zip(keys).filter(|it| it.1.expr.slots().is_empty()) {
+            let at = match written {
+                ast::Expr::Column(path) => scope.item(path),
+                _ => ordinal(written, scope.items.len())?,
+            };
+            constants.extend(at.map(|at| (at, Expr::Field(key.value.clone()))));
+        }
+        Ok(constants)
     }
 
     /// Plans `GROUPING()`: a bit for each argument that is summed up.

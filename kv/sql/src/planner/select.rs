@@ -117,7 +117,7 @@ impl Planner<'_> {
         Ok(stages)
     }
 
-    fn enter(&mut self, clause: Clause) -> &mut Scope {
+    pub(super) fn enter(&mut self, clause: Clause) -> &mut Scope {
         let scope = self.scopes.last_mut().expect("a SELECT has a scope");
         scope.clause = clause;
         scope
@@ -147,7 +147,8 @@ impl Planner<'_> {
             });
         }
         if select.has_rollup {
-            let keys = clauses.group.iter().map(|it| self.rollup_key(it)).collect();
+            let keys: Vec<_> = clauses.group.iter().map(|it| self.rollup_key(it)).collect();
+            let constants = self.constant_keys(&select.group, &keys)?;
             let scope = self.enter(Clause::Output);
             if scope.aggregates.iter().any(|it| reads(&clauses.group, &it.result)) {
                 bail!(MisplacedAggregate, "Invalid use of group function");
@@ -155,6 +156,7 @@ impl Planner<'_> {
             (scope.rollup, scope.items, scope.aggregates, scope.windows) =
                 (Some(keys), Vec::new(), Vec::new(), Vec::new());
             items = self.items(&select.items)?;
+            constants.into_iter().for_each(|(at, key)| items[at].1 = key);
             self.enter(Clause::Output).items.clone_from(&items);
         }
         // Groups and windows pass through an intermediate table in MySQL.

@@ -27,6 +27,19 @@ fn constant_arithmetic_is_converted_for_a_date_also_in_a_reused_plan() {
 }
 
 #[test]
+fn the_totals_of_a_rollup_make_a_constant_key_null() {
+    let expected = "SELECT IF(id, 'x', '') l, a, COUNT(*) FROM f GROUP BY l, a WITH ROLLUP";
+    assert_equivalent(&[
+        ("SELECT 'x' l, a, COUNT(*) FROM f GROUP BY l, a WITH ROLLUP", expected),
+        ("SELECT 'x', a, COUNT(*) FROM f GROUP BY 1, 2 WITH ROLLUP", expected),
+        (
+            "SELECT n FROM (SELECT 'x' l, COUNT(*) n FROM f GROUP BY l WITH ROLLUP) d WHERE l IS NULL",
+            "SELECT 2",
+        ),
+    ]);
+}
+
+#[test]
 fn keys_of_a_rollup_that_print_alike_stay_apart() {
     assert_equivalent(&[
         (
