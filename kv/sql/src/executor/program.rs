@@ -30,7 +30,12 @@ impl Executor<'_> {
 
     /// Returns the program of a scan; `None` if it is too large. If the pairs are merged with the transaction's own
     /// writes, the stores cannot tell which rows come first or belong together.
-    pub(super) fn program(&mut self, scan: &Scan, is_merged: bool) -> Option<Bytes> {
+    pub(super) fn program(
+        &mut self,
+        scan: &Scan,
+        is_merged: bool,
+        rows_read: usize,
+    ) -> Option<Bytes> {
         let (Scan { source, pushed, .. }, mut program) = (scan, Program::default());
         program.has_keys = is_merged || scan.index.is_some() || self.reads(source.key_slot());
         if scan.index.is_none() && !source.columns().all(|slot| self.reads(slot)) {
@@ -40,7 +45,7 @@ impl Executor<'_> {
             ids.sort_unstable();
             program.outputs = Some(ids);
         }
-        let (mut inputs, filters) = (Vec::new(), self.runtime_filters(scan));
+        let (mut inputs, filters) = (Vec::new(), self.runtime_filters(scan, rows_read));
         let mut convert =
             |expr: &Expr| expr.rewrite(&mut |leaf| self.leaf(scan, leaf, &mut inputs));
         program.conditions =

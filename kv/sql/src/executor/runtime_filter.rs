@@ -1,7 +1,8 @@
 //! Conditions for the stores that are known only while a statement runs.
 //!
 //! - A join whose outer rows are few reads only the rows with their keys into its hash table.
-//! - Once a subquery has run for the first rows of a scan, its result filters the later pages.
+//! - Once a subquery has run for the first rows of a scan, its result filters the later pages. Each run of the scan builds
+//!   that filter anew, so it waits until it has read a quarter as many rows as the result has.
 //!
 //! As with all that is pushed down, the plan still checks each row that arrives.
 
@@ -18,6 +19,9 @@ pub(super) const ROWS_MAX: usize = 4096;
 
 /// Maximum memory of the different values of a filter, in bytes. Each request carries them.
 const BYTES_MAX: usize = 96 << 10;
+
+/// Rows of a subquery whose filter costs too little to wait for a long scan.
+const CHEAP_ROWS: usize = 16;
 
 /// A hash table of a scan, whose key has a column of that.
 #[derive(Clone, Copy)]
@@ -95,10 +99,11 @@ impl Executor<'_> {
         }
     }
 
-    /// Returns the filters of a scan that are known by now.
-    pub(super) fn runtime_filters(&self, scan: &Scan) -> Vec<Expr> {
+    /// Returns the filters of a scan that are known by now, and worth building after it has read some rows.
+    pub(super) fn runtime_filters(&self, scan: &Scan, rows_read: usize) -> Vec<Expr> {
+        let rows_max = (4 * rows_read).clamp(CHEAP_ROWS, ROWS_MAX);
         let mut resolve = |leaf: &Expr| match leaf {
-            Expr::Subquery(subquery, row) => self.resolved(subquery, row),
+            Expr::Subquery(subquery, row) => self.resolved(subquery, row, rows_max),
             other => Some(other.clone()),
         };
         let known = scan.pushed.pending.iter().filter_map(|it| it.rewrite(&mut resolve));
@@ -106,9 +111,9 @@ impl Executor<'_> {
         known.chain(of_join).filter(is_pushable).collect()
     }
 
-    /// Returns an expression with the value of an uncorrelated subquery that has run.
-    fn resolved(&self, subquery: &Subquery, row: &[Expr]) -> Option<Expr> {
-        let table = self.cached(&subquery.query.plan, &[]).filter(|it| it.len <= ROWS_MAX)?;
+    /// Returns an expression with the value of an uncorrelated subquery that has run, and has at most `rows_max` rows.
+    fn resolved(&self, subquery: &Subquery, row: &[Expr], rows_max: usize) -> Option<Expr> {
+        let table = self.cached(&subquery.query.plan, &[]).filter(|it| it.len <= rows_max)?;
         let values = || table.all().map(|it| it.ok()?.first().cloned()).collect::<Option<Vec<_>>>();
         match (subquery.test, row) {
             (Test::Exists, _) => Some(Expr::Boolean(table.len > 0)),

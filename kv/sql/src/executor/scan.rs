@@ -61,16 +61,16 @@ impl<'a> Executor<'a> {
                 .each(keys.chunks(FETCH_ROWS), |executor, keys| executor.get(scan, keys, consume));
         };
         let mut cursor = Cursor::over(ranges, scan.is_reverse, scan.expected);
-        self.push_down(scan, &span, &mut cursor)?;
-        let mut pages = 0_usize;
+        self.push_down(scan, &span, &mut cursor, 0)?;
+        let (mut pages, mut rows) = (0_usize, 0);
         while let Some(pairs) = cursor.next_page(self.txn()?)? {
             if !self.produce_all(scan, &pairs, consume)? {
                 return Ok(false);
             }
-            pages += 1;
+            (pages, rows) = (pages + 1, rows + pairs.len());
             // Its subqueries may have run by now.
             if !scan.pushed.pending.is_empty() && pages.is_power_of_two() && cursor.has_more() {
-                self.push_down(scan, &span, &mut cursor)?;
+                self.push_down(scan, &span, &mut cursor, rows)?;
             }
         }
         Ok(true)
@@ -83,7 +83,13 @@ impl<'a> Executor<'a> {
     }
 
     /// Sets the program that a cursor sends to the stores, if one saves work. `span` covers all ranges of the scan.
-    fn push_down(&mut self, scan: &Scan, span: &KeyRange, cursor: &mut Cursor) -> Result<()> {
+    fn push_down(
+        &mut self,
+        scan: &Scan,
+        span: &KeyRange,
+        cursor: &mut Cursor,
+        rows_read: usize,
+    ) -> Result<()> {
         let is_long = scan.expected.is_none_or(|it| it > FETCH_ROWS);
         let takes_program = scan.takes_program() || (is_long && self.is_covered(scan));
         if !(takes_program || cursor.has_several_ranges())
@@ -100,7 +106,7 @@ impl<'a> Executor<'a> {
             Some(_) if !takes_program || is_merged || self.has_written_rows(&scan.source)? => {
                 self.plain_program()
             }
-            _ => self.program(scan, is_merged),
+            _ => self.program(scan, is_merged, rows_read),
         };
         program.into_iter().for_each(|it| cursor.push_down(it));
         cursor.share_requests(!is_merged);

@@ -60,6 +60,25 @@ fn the_stores_send_only_the_rows_that_a_report_needs() {
     }
 }
 
+/// Building the filter anew for each outer row would take far longer than the scans.
+#[test]
+fn only_a_long_scan_is_filtered_by_a_long_result_of_a_subquery() {
+    let mut shop = Shop::new(Options::default());
+    let next = "SELECT o.id FROM orders o WHERE o.id > u.id + 990 \
+                AND o.total NOT IN (SELECT id + 0 FROM users) ORDER BY o.id LIMIT 1";
+    shop.stores.take_largest_program();
+    assert_eq!(
+        shop.measure(&format!("SELECT SUM(({next})) FROM users u WHERE id <= 30")).0,
+        "30240"
+    );
+    let bytes = shop.stores.take_largest_program();
+    assert!((1..500).contains(&bytes), "a program of {bytes} bytes");
+    let (result, _, pairs) =
+        shop.measure("SELECT COUNT(*) FROM orders WHERE total IN (SELECT id + 0 FROM users)");
+    assert_eq!(result, "1000");
+    assert!(pairs < 2500, "{pairs} pairs");
+}
+
 #[test]
 fn a_join_of_many_tables_begins_with_its_rarest_rows() {
     let joins = (1..15).map(|at| format!("JOIN orders t{at} ON t{at}.id = t{}.id", at - 1));

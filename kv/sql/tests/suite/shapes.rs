@@ -13,7 +13,7 @@ use crate::plans::{COLUMNS, DEFINITION, KEYS, condition, pick};
 /// 1,000 users with three orders each, and a session whose reads are counted.
 pub(crate) struct Shop {
     session: Session,
-    stores: Arc<Stores>,
+    pub(crate) stores: Arc<Stores>,
     reads: Arc<AtomicUsize>,
 }
 

@@ -36,6 +36,7 @@ pub struct Stores {
     bounds: Mutex<Vec<Bytes>>,
     /// Pairs that scans have returned.
     scanned: AtomicUsize,
+    largest_program: AtomicUsize,
     ignores_programs: AtomicBool,
 }
 
@@ -64,6 +65,7 @@ impl Stores {
             changed: Notify::new(),
             bounds: Mutex::default(),
             scanned: AtomicUsize::new(0),
+            largest_program: AtomicUsize::new(0),
             ignores_programs: AtomicBool::new(false),
         })
     }
@@ -120,6 +122,11 @@ impl Stores {
     /// Returns the number of pairs that scans have returned since the last call.
     pub fn take_scanned(&self) -> usize {
         self.scanned.swap(0, Ordering::Relaxed)
+    }
+
+    /// Returns the bytes of the largest program that a scan has carried since the last call.
+    pub fn take_largest_program(&self) -> usize {
+        self.largest_program.swap(0, Ordering::Relaxed)
     }
 
     /// Returns the number of locked keys.
@@ -256,6 +263,7 @@ impl<F: Fn(Event<'_>) -> bool + Send + Sync> Cluster for Link<F> {
     }
 
     fn send_with(&self, scan: txn::Read, program: Bytes) -> Pending<'_, client::Result<Response>> {
+        self.stores.largest_program.fetch_max(program.len(), Ordering::Relaxed);
         self.deliver(Request::TxnRead(scan), Some(program))
     }
 
