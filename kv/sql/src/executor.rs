@@ -31,6 +31,7 @@ mod operator;
 mod program;
 mod runtime_filter;
 mod scan;
+mod set;
 mod sliding;
 mod sort;
 mod subquery;

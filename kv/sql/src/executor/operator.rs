@@ -1,11 +1,8 @@
 //! The simple operators. Each returns whether its consumer wants more rows.
 
-use std::collections::{HashMap, HashSet};
-
 use super::{Consumer, Evaluator, Executor};
-use crate::codec::key;
 use crate::datum::Value;
-use crate::error::{Result, bail};
+use crate::error::Result;
 use crate::plan::{Expr, Operator, Plan, RollupKey, Slot, lookups_in};
 use crate::syntax::ast::SetOperator;
 
@@ -210,67 +207,5 @@ impl<'a> Executor<'a> {
             }
             consume(executor)
         })
-    }
-
-    /// Pairs rows of `left` with equal ones of `right`, and produces either those with a partner or those without.
-    fn match_rows(
-        &mut self,
-        [left, right]: [&Plan; 2],
-        slots: &[Slot],
-        wants_paired: bool,
-        consume: Consumer<'_, 'a>,
-    ) -> Result<bool> {
-        let (mut partners, mut memory) = (HashMap::<_, usize>::new(), self.memory.sibling());
-        self.for_each(right, |executor| {
-            let key = executor.key_of(slots);
-            let (bytes, count) = (key.len(), partners.entry(key).or_default());
-            *count += 1;
-            if *count == 1 { memory.add(bytes) } else { Ok(()) }
-        })?;
-        self.run(left, &mut |executor| {
-            let partner = partners.get_mut(&executor.key_of(slots)).filter(|count| **count > 0);
-            Ok(partner.map(|count| *count -= 1).is_some() != wants_paired || consume(executor)?)
-        })
-    }
-
-    fn recurse(
-        &mut self,
-        [anchor, step]: [&Plan; 2],
-        derived: &[Expr],
-        slots: &[Slot],
-        is_distinct: bool,
-        consume: Consumer<'_, 'a>,
-    ) -> Result<bool> {
-        let (mut rows, mut seen, mut memory) =
-            (self.collect(anchor, slots)?, HashSet::new(), self.memory.sibling());
-        let lookups = step.lookups();
-        for _ in 0..=self.resources.recursion_max {
-            let mut round = std::mem::take(&mut rows);
-            round.retain(|row| !is_distinct || seen.insert(key::of(row)));
-            let constants = |row: Vec<Value>| row.into_iter().map(Expr::Constant).collect();
-            let round = Plan::Values {
-                rows: round.into_iter().map(constants).collect(),
-                slots: slots.to_vec(),
-            };
-            let wants_more = self.run_ahead(&round, &[], &lookups, &mut |executor| {
-                let derive = |executor: &mut Self| {
-                    let row = executor.eval_all(derived)?;
-                    memory.add_row(&row).map(|()| rows.push(row))
-                };
-                if consume(executor)? {
-                    executor.for_each(step, derive).map(|()| true)
-                } else {
-                    Ok(false)
-                }
-            })?;
-            if !wants_more || rows.is_empty() {
-                return Ok(wants_more);
-            }
-        }
-        bail!(
-            RecursionLimit,
-            "Recursive query aborted after {} iterations; try increasing @@cte_max_recursion_depth",
-            self.resources.recursion_max + 1
-        )
     }
 }

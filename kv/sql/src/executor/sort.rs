@@ -75,7 +75,7 @@ impl<'a> Executor<'a> {
         self.produce_sorted(firsts, kept, consume)
     }
 
-    fn produce_sorted(
+    pub(super) fn produce_sorted(
         &mut self,
         sorter: Sorter,
         kept: &[Slot],

@@ -41,6 +41,38 @@ fn sorts_and_groups_spill() {
 }
 
 #[test]
+fn set_operations_spill() {
+    assert_spill(&[
+        "SELECT s, k % 2 FROM t INTERSECT SELECT s, id % 3 FROM t",
+        "SELECT s, k % 2 FROM t EXCEPT SELECT s, id % 3 FROM t",
+        "SELECT id * 7 % 1500 DIV 3 FROM t INTERSECT ALL SELECT id * 3 DIV 4 FROM t",
+        "SELECT NULLIF(k, 7), 'x' FROM t EXCEPT ALL SELECT NULLIF(id * 3 DIV 4, 9), 'X' FROM t",
+        "SELECT k FROM t EXCEPT SELECT id * 2 FROM t LIMIT 5, 20",
+    ]);
+}
+
+#[test]
+fn the_rounds_of_a_recursion_spill() {
+    assert_spill(&["WITH RECURSIVE r (id, s, depth) AS (SELECT id, s, 0 FROM t UNION ALL \
+         SELECT t.id, r.s, depth + 1 FROM r JOIN t ON t.id = r.id + 300) SELECT * FROM r"]);
+}
+
+#[test]
+fn a_long_recursion_keeps_one_round_in_memory() {
+    let mut session = connect(&small(&Stores::new(1)));
+    let sum = |union: &str| {
+        format!(
+            "WITH RECURSIVE r (n) AS (SELECT 1 {union} SELECT n + 1 FROM r WHERE n < 5000) \
+             SELECT SUM(n) FROM r"
+        )
+    };
+    execute(&mut session, "SET cte_max_recursion_depth = 5000").unwrap();
+    assert_eq!(run(&mut session, &sum("UNION ALL")), "12502500");
+    // It has to remember all rows.
+    assert_eq!(execute(&mut session, &sum("UNION")).unwrap_err().kind, Kind::OutOfMemory);
+}
+
+#[test]
 fn hash_tables_spill() {
     assert_spill(&[
         "SELECT a.id, b.id, b.s FROM t a JOIN t b ON a.s = b.s",
