@@ -5,11 +5,11 @@ use std::sync::Arc;
 use super::call::sort_key;
 use super::collation::derived;
 use super::join::{Opaque, planned};
-use super::scope::{CteEntry, Scope, renamed};
+use super::scope::{CteEntry, Scope, ordinal, renamed};
 use super::set_operation::same_width;
 use super::stages::{Slice, Stages};
 use super::{Planner, folding};
-use crate::datum::{Type, Value};
+use crate::datum::Type;
 use crate::error::{Error, Result, bail};
 use crate::plan::{Expr, Field, Plan, Query, SortKey, slots_of};
 use crate::syntax::ast::{self, Body, SetOperator};
@@ -169,15 +169,5 @@ impl Planner<'_> {
         self.ctes.extend(ctes);
         self.scopes.extend(scopes);
         Ok((renamed(&fields, name, columns)?, rows))
-    }
-}
-
-/// Returns the position of the column that a number in `ORDER BY` or `GROUP BY` means.
-pub(super) fn ordinal(expr: &ast::Expr, columns: usize) -> Result<Option<usize>> {
-    let ast::Expr::Literal(Value::Int(number)) = expr else { return Ok(None) };
-    // MySQL reads 32 bits of a position.
-    match usize::try_from(i64::from(*number as u32) - 1) {
-        Ok(at) if at < columns => Ok(Some(at)),
-        _ => bail!(UnknownColumn, "Unknown column '{number}'"),
     }
 }

@@ -6,8 +6,7 @@ use std::sync::Arc;
 
 use super::Planner;
 use super::collation::strength;
-use super::query::ordinal;
-use super::scope::Clause;
+use super::scope::{Clause, ordinal};
 use crate::datum::Type;
 use crate::error::{Result, bail};
 use crate::plan::{Expr, Field, RollupKey};

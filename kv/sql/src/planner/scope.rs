@@ -3,6 +3,7 @@
 use std::mem::discriminant;
 use std::sync::Arc;
 
+use crate::datum::Value;
 use crate::error::{Result, bail};
 use crate::plan::{AggregateCall, Expr, Field, RollupKey, Slot, WindowCall};
 use crate::syntax::ast;
@@ -152,4 +153,14 @@ pub(crate) fn renamed(
         }));
     }
     Ok(renamed)
+}
+
+/// Returns the position of the column that a number in `ORDER BY` or `GROUP BY` means.
+pub(super) fn ordinal(expr: &ast::Expr, columns: usize) -> Result<Option<usize>> {
+    let ast::Expr::Literal(Value::Int(number)) = expr else { return Ok(None) };
+    // MySQL reads 32 bits of a position.
+    match usize::try_from(i64::from(*number as u32) - 1) {
+        Ok(at) if at < columns => Ok(Some(at)),
+        _ => bail!(UnknownColumn, "Unknown column '{number}'"),
+    }
 }

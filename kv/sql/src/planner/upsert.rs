@@ -7,8 +7,7 @@ use std::slice;
 use std::sync::Arc;
 
 use super::Planner;
-use super::query::ordinal;
-use super::scope::{Scope, renamed};
+use super::scope::{Scope, ordinal, renamed};
 use super::source::table_fields;
 use crate::catalog::{Column, Table};
 use crate::datum::Type;
