@@ -145,8 +145,8 @@ pub trait Engine: Debug + Send + Sync + 'static {
         Vec::new()
     }
 
-    /// Returns the [lost ranges](Engine::lost_ranges) after the engine has searched the files in which reads have failed, and
-    /// has given up the damage that was removed. It may wait for the disk.
+    /// Brings the [lost ranges](Engine::lost_ranges) up to date and returns them: the engine searches the files in which reads
+    /// have failed, and forgets the ranges that were removed since. It may wait for the disk.
     fn locate_damage(&self) -> Vec<(Cf, Range)> {
         self.lost_ranges()
     }
