@@ -18,7 +18,7 @@ use std::sync::Arc;
 
 use crate::catalog::Table;
 use crate::function::aggregate::Aggregate;
-use crate::syntax::ast::{FileFormat, Frame, SetOperator};
+use crate::syntax::ast::{FileFormat, Frame, SetOperator, TableName};
 
 pub(crate) use self::bounds::Bounds;
 pub(crate) use self::expr::{
@@ -240,6 +240,12 @@ impl Plan {
 }
 
 impl TableRef {
+    /// Whether a name in `DELETE` or `FOR UPDATE OF` can mean it.
+    pub(crate) fn is_named(&self, name: &TableName) -> bool {
+        let database = &self.table.name.database;
+        self.alias == name.table && name.database.as_ref().is_none_or(|it| it == database)
+    }
+
     pub(crate) fn columns(&self) -> Range<Slot> {
         self.first..self.key_slot()
     }

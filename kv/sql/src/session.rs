@@ -342,6 +342,7 @@ impl Session {
             Statement::Execute(name, values) => {
                 return self.execute_named(name, values, request, sink);
             }
+            Statement::Flush => self.commit_unless_locked()?,
             Statement::UnlockTables | Statement::Nothing => {}
         }
         Ok(Done::default())

@@ -8,6 +8,7 @@ mod dialect;
 mod lexer;
 mod parser;
 
+mod account;
 mod admin;
 mod call;
 mod charset;
@@ -113,6 +114,13 @@ impl<'a> Script<'a> {
     pub fn is_finished(&self) -> bool {
         self.0.is_finished()
     }
+}
+
+/// Parses the text of a [`Template`].
+pub(crate) fn template(text: &[u8], dialect: Dialect) -> Result<Parsed> {
+    let mut parser = Parser::new(text, dialect)?;
+    parser.parameter_origin = ast::Origin::Template;
+    parser.whole(Parser::parsed)
 }
 
 /// Parses an expression of the catalog.

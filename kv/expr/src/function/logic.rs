@@ -19,7 +19,7 @@ pub(super) static ALL: &[Function] = &[
     Total.of("coalesce ifnull", 1..=MANY, COMMON, |a| {
         ok(a.iter().find(|it| !it.is_null()).cloned())
     }),
-    Strict.of("any_value", 1..=1, |a| a[0].0.clone(), |a| ok(a[0].clone())),
+    Strict.of("any_value", 1..=1, COMMON, |a| ok(a[0].clone())),
     Total.of(
         "nullif",
         2..=2,

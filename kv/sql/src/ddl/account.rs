@@ -52,7 +52,15 @@ impl Ddl<'_> {
                 .update_user(name.as_ref().unwrap_or(own), |user| {
                     user.password.clone_from(password)
                 }),
-            Account::Grant { privileges, on, user, is_revoke } => {
+            Account::Grant { privileges, parts, on, user, is_revoke } => {
+                for (name, whole) in parts {
+                    let feature = format!("{name} by itself; it is a part of {}", whole.name());
+                    // Granting too little is safe, and revoking too little is not.
+                    match is_revoke {
+                        true => return Err(Error::unsupported(&feature)),
+                        false => self.warnings.push(Error::unsupported(&feature)),
+                    }
+                }
                 let level = self.level(on)?;
                 if *is_revoke
                     && !self

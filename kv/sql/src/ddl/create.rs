@@ -52,7 +52,9 @@ impl Ddl<'_> {
         for Column { ty, .. } in &mut base.columns {
             *ty = ty.clone().with_collation(ty.collation().upgraded());
         }
-        Ok(Table { name, foreign_keys: Vec::new(), ..base })
+        let mut table = Table { name, foreign_keys: Vec::new(), ..base };
+        table.number_checks();
+        Ok(table)
     }
 
     /// Adds the columns of a query after those that are only declared. Returns all clauses, and the names of the former.

@@ -74,7 +74,7 @@ impl Draft {
         if let Some(name) = repeated(draft.table.columns.iter().map(|it| it.name.as_str()))? {
             bail!(DuplicateColumn, "Duplicate column name '{name}'");
         }
-        changes.iter().try_for_each(|it| draft.add_constraint(it))?;
+        changes.iter().try_for_each(|it| draft.add_constraint(old, it))?;
         draft.drop_implicit_indexes();
         draft.validate()?;
         draft.add_cut_indexes(old);
@@ -155,7 +155,15 @@ impl Draft {
     /// Converts all text columns to the table's collation.
     fn convert_columns(&mut self) {
         for Column { ty, .. } in &mut self.table.columns {
-            let converted = ty.clone().with_collation(self.table.collation);
+            let mut converted = ty.clone().with_collation(self.table.collation);
+            // A `TEXT` is limited in bytes, and must hold as many characters as before.
+            if let Type::Text(Length::Large(bytes), new) = &mut converted {
+                let characters = u64::from(*bytes) / ty.collation().charset().width() as u64;
+                let needed = characters * new.charset().width() as u64;
+                let mut sizes = [*bytes, 0xffff, 0xff_ffff].into_iter();
+                *bytes =
+                    sizes.find(|it| it >= bytes && u64::from(*it) >= needed).unwrap_or(u32::MAX);
+            }
             self.needs_rebuild |= *ty != converted;
             *ty = converted;
         }
@@ -266,7 +274,7 @@ impl Draft {
         Ok(())
     }
 
-    fn add_constraint(&mut self, change: &Change) -> Result<()> {
+    fn add_constraint(&mut self, old: &Table, change: &Change) -> Result<()> {
         let table = &mut self.table;
         match change {
             Change::PrimaryKey(_) if !table.primary_key.is_empty() => {
@@ -277,7 +285,7 @@ impl Draft {
             }
             Change::Index(clause) => keys::add_index(table, clause, false)?,
             Change::ForeignKey(clause) => return self.add_foreign_key(clause),
-            Change::Check(check) => add_check(table, check),
+            Change::Check(check) => table.add_check(check, old.last_check_number()),
             _ => return Ok(()),
         }
         self.needs_rebuild = true;
@@ -398,13 +406,6 @@ fn check_dependency(check: &Check, column: &str) -> Error {
         "Check constraint '{}' uses column '{column}', hence column cannot be dropped or renamed",
         check.name
     )
-}
-
-fn add_check(table: &mut Table, check: &Check) {
-    let mut names = (1..).map(|number| format!("{:.50}_chk_{number}", table.name.table));
-    let generated = names.find(|name| table.checks.iter().all(|it| it.name != *name));
-    let name = generated.filter(|_| check.name.is_empty()).unwrap_or_else(|| check.name.clone());
-    table.checks.push(Check { name, ..check.clone() });
 }
 
 fn key_columns(table: &Table, names: &[String]) -> Result<Vec<usize>> {

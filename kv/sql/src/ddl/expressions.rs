@@ -30,6 +30,13 @@ impl Ddl<'_> {
             }
         }
         self.check_generated(base, &mut draft.table)?;
+        let is_new = |it: &&Check| base.checks.iter().all(|old| old.condition != it.condition);
+        draft
+            .table
+            .checks
+            .iter()
+            .filter(is_new)
+            .try_for_each(|it| self.require_stable(&draft.table, it))?;
         let mut planner = Planner::new(self.environment);
         let source = planner.table_ref(&Arc::new(draft.table.clone()), "");
         for (check, at) in planner.target(source, false)?.checks.iter().zip(0..) {
@@ -98,8 +105,8 @@ impl Ddl<'_> {
             let mut planner =
                 Planner::new(Environment { dependencies: &dependencies, ..self.environment });
             let source = planner.table_ref(&Arc::new(table.clone()), "");
-            let expr: Expr = planner.of_row(&source, &generated.expression).map_err(|error| {
-                match error.kind {
+            let expr: Expr =
+                planner.generated(&source, generated).map_err(|error| match error.kind {
                     Kind::UnknownColumn if base.columns.contains(&table.columns[at]) => {
                         error!(
                             GeneratedDependency,
@@ -107,8 +114,7 @@ impl Ddl<'_> {
                         )
                     }
                     _ => error,
-                }
-            })?;
+                })?;
             let read = expr.slots();
             if expr.is_volatile() || dependencies.is_transient() {
                 bail!(
@@ -135,6 +141,22 @@ impl Ddl<'_> {
             } else if generated.is_hidden {
                 table.columns[at].ty = expr.ty().widened();
             }
+        }
+        Ok(())
+    }
+
+    /// Fails if a check could reject a row that it has accepted before, which would also keep a dump from being restored.
+    fn require_stable(&self, table: &Table, check: &Check) -> Result<()> {
+        let dependencies = Dependencies::new(false);
+        let mut planner =
+            Planner::new(Environment { dependencies: &dependencies, ..self.environment });
+        let source = planner.table_ref(&Arc::new(table.clone()), "");
+        if planner.check(&source, check)?.is_volatile() || dependencies.is_transient() {
+            bail!(
+                VolatileCheck,
+                "An expression of a check constraint '{}' contains a disallowed function or a variable.",
+                check.name
+            );
         }
         Ok(())
     }

@@ -38,6 +38,7 @@ impl Transition<'_> {
             }
         }
         new.foreign_keys = keys;
+        new.rename_checks(&old_name);
         let others = || catalog.tables.values().filter(|it| it.name != old_name);
         let (own, mut changed) = (Arc::new(new.clone()), Vec::new());
         for key in &mut new.foreign_keys {

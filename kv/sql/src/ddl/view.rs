@@ -1,5 +1,7 @@
 //! `CREATE VIEW` and `ALTER VIEW`.
 
+use std::borrow::Cow;
+
 use super::{Ddl, check_free};
 use crate::catalog::{Catalog, Column, Level, Object, Privilege, Tables, View};
 use crate::error::{Result, bail, error};
@@ -27,8 +29,13 @@ impl Ddl<'_> {
     pub(super) fn create_view(&mut self, clauses: &ViewClauses) -> Result<()> {
         let (name, user) =
             (self.authorize(Privilege::Create, &clauses.name)?, self.environment.user);
+        // Without the view that it replaces, it cannot come to read itself.
+        let mut catalog = Cow::Borrowed(self.environment.catalog);
+        if clauses.may_replace && catalog.views.contains_key(&name) {
+            catalog.to_mut().views.remove(&name);
+        }
         let fields = Planner::view_fields(
-            Environment { temporary: &Tables::new(), ..self.environment },
+            Environment { catalog: &catalog, temporary: &Tables::new(), ..self.environment },
             &clauses.query,
         )?;
         let fields = renamed(&fields, &name.table, &clauses.columns)?;

@@ -68,7 +68,7 @@ impl Executor<'_> {
 
     fn convert_moment(&self, value: &Value, column: &Column) -> Result<Converted> {
         let mode = self.resources.mode;
-        // Generated columns are computed in UTC.
+        // The plan of a generated column has converted its value.
         let zone = if column.generated.is_some() { Zone::UTC } else { self.resources.zone };
         let Some(read) = value.read_datetime() else {
             if value.means_zero_date() {

@@ -250,7 +250,13 @@ impl Executor<'_> {
         self.assign(source, &target.assignments, number)?;
         if self.slots[source.columns()] != old.values {
             self.assign(source, &target.on_update, number)?;
-            self.assign(source, &target.generated, number)?;
+            // A value that was generated in another time zone stays for as long as its inputs do.
+            for column in &target.generated {
+                let is_changed = |it: &usize| self.slots[*it] != old.values[it - source.first];
+                if column.1.slots().iter().any(is_changed) {
+                    self.assign(source, std::slice::from_ref(column), number)?;
+                }
+            }
         }
         self.slots[source.columns()].swap_with_slice(&mut values);
         Ok(Row { key: source.table.row_key(&values).unwrap_or_else(|| old.key.clone()), values })

@@ -140,7 +140,7 @@ impl fmt::Display for Field {
 
 impl expr::Nested for Subquery {
     fn scalar_type(&self) -> Option<Type> {
-        (self.test == Test::Scalar).then(|| self.query.fields[0].ty.clone())
+        (self.test == Test::Scalar).then(|| self.query.fields[0].ty.clone().without_words())
     }
 
     fn outer(&self) -> &[Slot] {

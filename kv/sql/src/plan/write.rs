@@ -17,6 +17,8 @@ pub(crate) struct Selection {
     pub(crate) plan: Plan,
     /// Whether a stored row can come more than once.
     pub(crate) is_join: bool,
+    /// Whether `sql_safe_updates` allows the statement.
+    pub(crate) is_restricted: bool,
     /// The conditions of a statement on one table, if they can be checked again.
     pub(crate) conditions: Vec<Expr>,
 }

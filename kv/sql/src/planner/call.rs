@@ -53,7 +53,11 @@ impl Planner<'_> {
         if name == "grouping" {
             return self.grouping(&call.arguments);
         }
+        if let ("default", [ast::Expr::Column(path)]) = (name, &call.arguments[..]) {
+            return self.default_at(path);
+        }
         let mut arguments = self.arguments(call)?;
+        self.type_arguments(call, &mut arguments)?;
         if let Some(value) = self.session_function(name, &arguments) {
             self.environment.dependencies.note_transient();
             let value = constant(value, Strength::System);
@@ -238,8 +242,12 @@ impl Planner<'_> {
             (Aggregate::JsonObject, _) => return Err(argument_count(&call.name)),
             (Aggregate::Count, [_, _, ..]) if call.is_distinct => self.exprs(&call.arguments)?,
             (Aggregate::Concat(_), [argument]) => match self.expr(argument)? {
-                // Here MySQL writes a `BIT` as a number, and a computed double as a column would.
-                bits if matches!(bits.ty(), Type::Bit(_)) => vec![bits],
+                // MySQL writes a `BIT` that it has sorted as a number, and a computed double as a column would.
+                bits if matches!(bits.ty(), Type::Bit(_))
+                    && (call.is_distinct || !call.order.is_empty()) =>
+                {
+                    vec![bits]
+                }
                 computed @ (Expr::Arithmetic(..) | Expr::Call(..))
                     if computed.ty() == Type::Double =>
                 {

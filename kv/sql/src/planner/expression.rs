@@ -5,6 +5,7 @@ use super::comparison::{Rule, without_json};
 use super::operand::{
     as_json, as_number, as_text, before_text, call, map_results, operand_columns, read,
 };
+use super::parameter::Among;
 use super::quotient::{is_rounding, unrounded};
 use super::scope::Scope;
 use super::{Planner, folding};
@@ -74,7 +75,7 @@ impl Planner<'_> {
         match expr {
             ast::Expr::Literal(value) => self.literal(value.clone()),
             ast::Expr::Boolean(truth) => Ok(Expr::Boolean(*truth)),
-            ast::Expr::Parameter(at) => {
+            ast::Expr::Parameter(at, _) => {
                 self.environment.dependencies.note_value(*at);
                 self.literal(self.environment.parameters.get(*at).cloned().into())
             }
@@ -132,19 +133,16 @@ impl Planner<'_> {
     }
 
     fn arithmetic(&mut self, operator: Arithmetic, sources: &[ast::Expr; 2]) -> Result<Expr> {
-        let context =
-            if operator == Arithmetic::IntegerDivide { Context::Decimal } else { Context::Real };
-        let mut pair =
-            [self.operand(&sources[0])?, self.operand(&sources[1])?].map(|it| match it {
-                Expr::Constant(Value::Bytes(_)) => as_number(it).cast(&Type::UNSIGNED),
-                _ => read(unrounded(it), context),
-            });
+        let mut pair = [self.operand(&sources[0])?, self.operand(&sources[1])?];
+        self.type_parameters(Among::Terms, sources, &mut pair)?;
+        let mut planned = combined(operator, pair);
         // The value of a constant decides how it is converted for a date or a year.
-        if !pair.iter().all(folding::is_constant) {
-            sources.iter().zip(&mut pair).for_each(|(source, it)| self.refer_integer(source, it));
+        if let Expr::Arithmetic(_, pair, _) = &mut planned
+            && !pair.iter().all(folding::is_constant)
+        {
+            sources.iter().zip(&mut **pair).for_each(|(source, it)| self.refer_integer(source, it));
         }
-        let ty = arithmetic::result_type(operator, &pair[0].ty(), &pair[1].ty());
-        Ok(Expr::Arithmetic(operator, Box::new(pair), ty))
+        Ok(planned)
     }
 
     fn collated(&mut self, operand: &ast::Expr, collation: Collation) -> Result<Expr> {
@@ -254,28 +252,42 @@ impl Planner<'_> {
         branches: &[(ast::Expr, ast::Expr)],
         otherwise: &ast::Expr,
     ) -> Result<Expr> {
-        let (operand, otherwise) =
+        let (operand, last) =
             (operand.map(|it| self.repeated(it)).transpose()?, self.expr(otherwise)?);
-        let (mut parts, mut ty) = (Vec::new(), Type::Null);
+        let (mut conditions, mut results) = (Vec::new(), Vec::new());
         for (condition, result) in branches {
-            let condition = match &operand {
+            conditions.push(match &operand {
                 Some(operand) => {
                     let (mut operand, mut value) = (operand.clone(), self.row(condition)?);
                     without_json(&mut [&mut operand[0], &mut value[0]]);
                     self.compare_rows(Comparison::Eq, Rule::Pairs, &operand, &value)?
                 }
                 None => self.condition(condition)?,
-            };
-            let result = self.expr(result)?;
-            ty = ty.unify(&result.ty());
-            parts.extend([condition, result]);
+            });
+            results.push(self.expr(result)?);
         }
-        ty = ty.unify(&otherwise.ty());
-        parts.push(otherwise);
+        results.push(last);
+        let sources = branches.iter().map(|it| &it.1).chain([otherwise]);
+        self.type_parameters(Among::Branches, sources, &mut results)?;
+        let ty = results.iter().fold(Type::Null, |ty, it| ty.unify(&it.ty()));
+        let (last, pairs) = (results.pop(), conditions.into_iter().zip(results));
+        let mut parts: Vec<Expr> = pairs.flat_map(<[Expr; 2]>::from).chain(last).collect();
         if ty.is_string() {
             parts = map_results(parts, as_text);
         }
         let (ty, _) = collation::derived(ty.without_words(), &parts, false)?;
         Ok(search::case(parts, ty))
     }
+}
+
+/// Applies an operator to two operands, which it reads as numbers.
+pub(super) fn combined(operator: Arithmetic, pair: [Expr; 2]) -> Expr {
+    let context =
+        if operator == Arithmetic::IntegerDivide { Context::Decimal } else { Context::Real };
+    let pair = pair.map(|it| match it {
+        Expr::Constant(Value::Bytes(_)) => as_number(it).cast(&Type::UNSIGNED),
+        _ => read(unrounded(it), context),
+    });
+    let ty = arithmetic::result_type(operator, &pair[0].ty(), &pair[1].ty());
+    Expr::Arithmetic(operator, Box::new(pair), ty)
 }

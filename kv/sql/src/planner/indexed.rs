@@ -19,7 +19,7 @@ impl Planner<'_> {
         let columns = source.table.columns.iter().enumerate();
         let hidden = columns.filter_map(|(at, column)| {
             let generated = column.generated.as_ref().filter(|it| it.is_hidden)?;
-            let expr = self.of_row(source, &generated.expression).ok()?;
+            let expr = self.generated(source, generated).ok()?;
             (expr.ty().widened() == column.ty && !expr.children().is_empty())
                 .then(|| (expr, Expr::Field(table_fields(source).swap_remove(at))))
         });

@@ -22,7 +22,9 @@ impl Planner<'_> {
     ) -> Result<Expr> {
         let has_subquery = pair.iter().any(|it| matches!(it, ast::Expr::Subquery(_)));
         let plan = if has_subquery { Self::rounded_row } else { Self::row };
-        let (left, right) = (plan(self, pair[0])?, plan(self, pair[1])?);
+        let (mut left, mut right) = (plan(self, pair[0])?, plan(self, pair[1])?);
+        self.type_compared(pair[0], &mut left, &right);
+        self.type_compared(pair[1], &mut right, &left);
         let is_zero = |it: &Expr| self.is_zero_date(it);
         let mut pairs = left.iter().zip(&right).filter(|it| !is_zero(it.0) && !is_zero(it.1));
         pairs.try_for_each(|(left, right)| check_dates(left, right))?;

@@ -74,7 +74,7 @@ impl Planner<'_> {
     ) -> Result<Vec<SortKey>> {
         let key = |order: &ast::Order| {
             let output = match (&order.expr, self.scopes.last()) {
-                (ast::Expr::Column(path), Some(scope)) => scope.item(path),
+                (ast::Expr::Column(path), Some(scope)) => scope.item(path)?,
                 (expr, _) => ordinal(expr, outputs.len())?,
             };
             let expr = output.map_or_else(

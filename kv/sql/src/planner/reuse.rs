@@ -123,7 +123,9 @@ impl Guard {
 impl Planner<'_> {
     /// Replaces the constant that a parameter has become by a reference, if it still has the parameter's value.
     pub(super) fn refer(&self, source: &ast::Expr, planned: &mut Expr) {
-        let (ast::Expr::Parameter(at), Expr::Constant(value)) = (source, &*planned) else { return };
+        let (ast::Expr::Parameter(at, _), Expr::Constant(value)) = (source, &*planned) else {
+            return;
+        };
         let environment = &self.environment;
         let Some(given) = environment.parameters.get(*at) else { return };
         let is_same = match given {
@@ -155,7 +157,7 @@ impl Planner<'_> {
     pub(super) fn refer_compared(&self, sources: [&ast::Expr; 2], planned: &mut Expr) {
         let Expr::Compare(_, pair) = planned else { return };
         for (own, other) in [(0, 1), (1, 0)] {
-            let (Expr::Field(column), ast::Expr::Parameter(at)) = (&pair[other], sources[own])
+            let (Expr::Field(column), ast::Expr::Parameter(at, _)) = (&pair[other], sources[own])
             else {
                 continue;
             };

@@ -33,7 +33,7 @@ impl Planner<'_> {
         let (scope, mut constants) = (self.enter(Clause::Row), Vec::new());
         for (written, key) in group.iter().zip(keys).filter(|it| it.1.expr.slots().is_empty()) {
             let at = match written {
-                ast::Expr::Column(path) => scope.item(path),
+                ast::Expr::Column(path) => scope.item(path)?,
                 _ => ordinal(written, scope.items.len())?,
             };
             constants.extend(at.map(|at| (at, Expr::Field(key.value.clone()))));

@@ -3,6 +3,7 @@
 use std::mem::discriminant;
 use std::sync::Arc;
 
+use super::zone::stored_timestamp;
 use crate::datum::Value;
 use crate::error::{Result, bail};
 use crate::plan::{AggregateCall, Expr, Field, RollupKey, Slot, WindowCall};
@@ -61,17 +62,17 @@ impl Scope {
     /// Resolves a name. Columns come before aliases, except for those in `HAVING` that are not grouped.
     pub(super) fn resolve(&self, path: &[String]) -> Result<Option<Expr>> {
         let is_having = self.clause == Clause::Having;
-        let item = || self.item(path).map(|at| self.items[at].1.clone());
+        let item = || Ok(self.item(path)?.map(|at| self.items[at].1.clone()));
         let is_grouped = |it: &&Arc<Field>| self.grouped.contains(&it.slot) && is_named(it, path);
-        if is_having
-            && let Some(found) =
-                self.fields.iter().find(is_grouped).cloned().map(Expr::Field).or_else(item)
-        {
+        if is_having && let Some(field) = self.fields.iter().find(is_grouped) {
+            return Ok(Some(Expr::Field(field.clone())));
+        }
+        if is_having && let Some(found) = item()? {
             return Ok(Some(found));
         }
         match find(&self.fields, path) {
-            Ok(field) => Ok(field.cloned().map(Expr::Field).or_else(item)),
-            Err(ambiguous) => item().map(Some).ok_or(ambiguous),
+            Ok(field) => field.map_or_else(item, |it| Ok(Some(Expr::Field(it.clone())))),
+            Err(ambiguous) => item()?.map(Some).ok_or(ambiguous),
         }
     }
 
@@ -86,10 +87,21 @@ impl Scope {
         key.map_or(expr, |it| Expr::Field(it.value.clone()))
     }
 
-    /// Returns the position of an alias in the select list.
-    pub(super) fn item(&self, path: &[String]) -> Option<usize> {
-        let [name] = path else { return None };
-        self.items.iter().position(|(alias, _)| alias.eq_ignore_ascii_case(name))
+    /// Returns the position of an alias in the select list. As in MySQL, the first computed item with it wins, and two
+    /// different columns before that are ambiguous.
+    pub(super) fn item(&self, path: &[String]) -> Result<Option<usize>> {
+        let ([name], mut found) = (path, None) else { return Ok(None) };
+        let named = self.items.iter().enumerate().filter(|it| it.1.0.eq_ignore_ascii_case(name));
+        for (at, (_, item)) in named {
+            let slot = stored_timestamp(item).unwrap_or(item).as_slot();
+            match (slot.filter(|slot| self.fields.iter().any(|it| it.slot == *slot)), found) {
+                (None, _) => return Ok(Some(at)),
+                (Some(slot), None) => found = Some((at, slot)),
+                (Some(slot), Some((_, first))) if slot == first => {}
+                _ => bail!(Ambiguous, "Column '{name}' is ambiguous"),
+            }
+        }
+        Ok(found.map(|it| it.0))
     }
 }
 
@@ -121,12 +133,16 @@ pub(super) fn find<'a>(
 
 fn is_named(field: &Field, path: &[String]) -> bool {
     let Some((name, qualifiers)) = path.split_last() else { return false };
-    field.name.eq_ignore_ascii_case(name)
-        && match (qualifiers, &field.origin) {
-            ([], _) => !field.is_hidden,
-            ([database, _], Some((table, _))) if *database != table.name.database => false,
-            ([.., table], _) => *table == field.qualifier,
-        }
+    field.name.eq_ignore_ascii_case(name) && is_qualified(field, qualifiers)
+}
+
+/// Whether a field belongs to the table at a path. The empty path means any.
+pub(super) fn is_qualified(field: &Field, path: &[String]) -> bool {
+    match (path, &field.origin) {
+        ([], _) => !field.is_hidden,
+        ([database, _], Some((table, _))) if *database != table.name.database => false,
+        ([.., table], _) => *table == field.qualifier,
+    }
 }
 
 /// Returns fields as the columns of a table `alias`, with other names if there are any.

@@ -6,7 +6,7 @@ use super::collation::strength;
 use super::destination::Destination;
 use super::grouping::Grouping;
 use super::join::Join;
-use super::scope::{Clause, Scope, ordinal};
+use super::scope::{Clause, Scope, is_qualified, ordinal};
 use super::stages::{Slice, Stages};
 use super::zone::stored_timestamp;
 use super::{Planner, folding};
@@ -209,9 +209,7 @@ impl Planner<'_> {
                     expr => (name.clone(), expr),
                 }),
                 ast::Item::All(table, span) => {
-                    let fields = scope.fields.iter().filter(|it| {
-                        table.as_ref().map_or(!it.is_hidden, |table| *table == it.qualifier)
-                    });
+                    let fields = scope.fields.iter().filter(|it| is_qualified(it, table));
                     let is_declared = |it: &&Arc<Field>| {
                         it.origin.as_ref().is_none_or(|(table, at)| !table.columns[*at].is_hidden())
                     };
@@ -224,10 +222,10 @@ impl Planner<'_> {
                         planned
                             .push((field.name.clone(), self.enter(Clause::Output).rolled_up(expr)));
                     }
-                    match table {
+                    match &table[..] {
                         _ if planned.len() > before => {}
-                        Some(table) => bail!(BadTable, "Unknown table '{table}'"),
-                        None => bail!(NoTables, "No tables used"),
+                        [] => bail!(NoTables, "No tables used"),
+                        path => bail!(BadTable, "Unknown table '{}'", path.join(".")),
                     }
                 }
             }
@@ -246,14 +244,10 @@ fn reads(exprs: &[Expr], field: &Field) -> bool {
 /// Marks the tables of a locking clause, and returns the slots of their keys.
 fn locked_slots(join: &mut Join, lock: &ast::Lock) -> Result<Vec<Slot>> {
     let mut tables = join.tables();
-    if let Some(name) =
-        lock.tables.iter().find(|name| tables.iter().all(|it| it.alias != name.table))
-    {
+    if let Some(name) = lock.tables.iter().find(|name| !tables.iter().any(|it| it.is_named(name))) {
         bail!(UnknownLockedTable, "Unresolved table name `{}` in locking clause.", name.table);
     }
-    tables.retain(|it| {
-        lock.tables.is_empty() || lock.tables.iter().any(|name| name.table == it.alias)
-    });
+    tables.retain(|it| lock.tables.is_empty() || lock.tables.iter().any(|name| it.is_named(name)));
     // A scan of a marked table waits for the locks of the keys that it names.
     tables.iter_mut().for_each(|it| it.is_locking = !lock.skips_locked);
     Ok(tables.iter().map(|it| it.key_slot()).collect())

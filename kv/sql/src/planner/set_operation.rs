@@ -34,7 +34,8 @@ impl Planner<'_> {
             let both = [a, b].map(|it| Expr::Field(it.clone()));
             let ty = match (&a.ty, &b.ty) {
                 (Type::Float, blob) | (blob, Type::Float) if blob.is_blob() => blob.clone(),
-                (one, other) => one.unify(other),
+                (Type::Null, only) | (only, Type::Null) => only.clone(),
+                (one, other) => one.unify(other).without_words(),
             };
             Ok(self.field(&a.name, derived(ty, &both, true)?))
         };

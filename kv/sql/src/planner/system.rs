@@ -59,7 +59,7 @@ impl<'a> Planner<'a> {
     pub(super) fn equalities_of(&self, condition: &ast::Expr) -> Equalities {
         let text = |expr: &ast::Expr| match expr {
             ast::Expr::Literal(Value::Text(text, _)) => Some(text.to_string()),
-            ast::Expr::Parameter(at)
+            ast::Expr::Parameter(at, _)
                 if let Some(Value::Text(text, _)) = self.environment.parameters.get(*at) =>
             {
                 Some(text.to_string())

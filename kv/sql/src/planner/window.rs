@@ -55,7 +55,8 @@ impl Planner<'_> {
         let frame = window.frame.unwrap_or(Frame { start: None, end: Some(FrameBound::Peers) });
         frame.start.iter().chain(&frame.end).try_for_each(|it| check_bound(it, &order))?;
         self.queries += 1;
-        let result = self.field(&call.name, collation::derived(ty, &arguments, false)?);
+        let result =
+            self.field(&call.name, collation::derived(ty.without_words(), &arguments, false)?);
         let planned =
             WindowCall { function, arguments, partition, order, frame, result: result.clone() };
         self.host(&call.name, &[Clause::Output])?.windows.push(planned);

@@ -6,11 +6,12 @@ use std::sync::Arc;
 use super::assignment::{assigned, retyped};
 use super::destination::Destination;
 use super::operand::{call, read};
+use super::safe_updates::is_restricted;
 use super::scope::{Scope, find};
 use super::source::table_fields;
 use super::stages::sorted_input;
 use super::{Planner, upsert};
-use crate::catalog::{Check, Column, Name, Privilege, Table};
+use crate::catalog::{Check, Column, Generated, Name, Privilege, Table};
 use crate::datum::{Context, Type, Value, Zone};
 use crate::error::{Error, Result, bail, error};
 use crate::plan::{
@@ -43,19 +44,41 @@ impl Planner<'_> {
                 })
             }
             ast::Data::Delete { rows, targets: names, ignore } => {
-                let (rows, mut targets, _) = self.selection(rows)?;
-                targets.retain(|it| {
-                    names.is_empty() || names.iter().any(|name| name.table == it.alias)
-                });
-                if targets.len() != names.len().max(1) {
-                    return Err(not_updatable());
-                }
+                let (rows, tables, fields) = self.selection(rows)?;
+                let targets = self.deleted_tables(names, tables, &fields)?;
                 targets
                     .iter()
                     .try_for_each(|it| self.require(Privilege::Delete, &it.table.name))?;
                 Ok(Statement::Delete { rows, targets, ignore: *ignore })
             }
         }
+    }
+
+    /// Returns the tables that a `DELETE` names. Without names, it has only one.
+    fn deleted_tables(
+        &self,
+        names: &[ast::TableName],
+        mut tables: Vec<TableRef>,
+        fields: &[Arc<Field>],
+    ) -> Result<Vec<TableRef>> {
+        let mut named = Vec::new();
+        for name in names {
+            let is_current =
+                |it: &&TableRef| Some(&*it.table.name.database) == self.environment.database;
+            let found = tables.iter().filter(|it| it.is_named(name));
+            match found.clone().find(is_current).or_else(|| found.clone().next()) {
+                Some(table) => named.push(table.first),
+                // A view or a derived table.
+                None if fields.iter().any(|it| it.qualifier == name.table)
+                    && tables.iter().all(|it| it.alias != name.table) =>
+                {
+                    return Err(not_updatable());
+                }
+                None => bail!(NoSuchTarget, "Unknown table '{}' in MULTI DELETE", name.table),
+            }
+        }
+        tables.retain(|it| names.is_empty() || named.contains(&it.first));
+        if tables.len() == names.len().max(1) { Ok(tables) } else { Err(not_updatable()) }
     }
 
     fn query_for(&mut self, destination: Destination, query: &ast::Query) -> Result<Query> {
@@ -80,6 +103,7 @@ impl Planner<'_> {
             self.within(Scope::of(fields), |planner| planner.sort_keys(&selection.order))?;
         let (slice, mut tables, kept) =
             (self.slice(selection.limit.as_ref())?, join.lock(), join.slots());
+        let is_restricted = slice.count.is_some() || is_restricted(&join.conditions, &tables);
         tables.retain(|it| !it.alias.is_empty());
         let is_join = join.relations.len() > 1;
         let is_repeatable = |it: &&Expr| !is_join && !it.is_volatile();
@@ -87,7 +111,7 @@ impl Planner<'_> {
         self.normalize(&mut join);
         let plan = sorted_input(&self.environment, join, &mut order, slice.end(), true);
         let plan = slice.of(plan, order, kept);
-        Ok((Selection { plan, is_join, conditions }, tables, scope.fields))
+        Ok((Selection { plan, is_join, is_restricted, conditions }, tables, scope.fields))
     }
 
     /// Plans assignments, and returns the tables that they change.
@@ -140,8 +164,9 @@ impl Planner<'_> {
                 on_update.push((at, self.stored(text, Vec::new())?));
             }
             if let Some(it) = &column.generated {
-                let expr = self.of_row(&source, &it.expression)?;
-                generated.push((at, assigned(expr, &column.ty)));
+                let expr = assigned(self.generated(&source, it)?, &column.ty);
+                let is_timestamp = matches!(column.ty, Type::Timestamp(_));
+                generated.push((at, if is_timestamp { self.in_utc(expr)? } else { expr }));
             }
         }
         for check in &source.table.checks {
@@ -154,13 +179,21 @@ impl Planner<'_> {
         Ok(read(self.of_row(source, &check.condition)?, Context::Truth))
     }
 
-    /// Plans an expression of the catalog over the columns of a row, which it sees in UTC.
-    pub(crate) fn of_row(&mut self, source: &TableRef, text: &str) -> Result<Expr> {
-        let own = TableRef { alias: source.table.name.table.clone(), ..source.clone() };
-        let zone = replace(&mut self.environment.zone, Zone::UTC);
-        let expr = self.stored(text, table_fields(&own));
+    /// Plans a generated column. A hidden one is computed in UTC, since queries of any session read it from its index.
+    pub(crate) fn generated(&mut self, source: &TableRef, column: &Generated) -> Result<Expr> {
+        let zone = self.environment.zone;
+        if column.is_hidden {
+            self.environment.zone = Zone::UTC;
+        }
+        let expr = self.of_row(source, &column.expression);
         self.environment.zone = zone;
         expr
+    }
+
+    /// Plans an expression of the catalog over the columns of a row.
+    fn of_row(&mut self, source: &TableRef, text: &str) -> Result<Expr> {
+        let own = TableRef { alias: source.table.name.table.clone(), ..source.clone() };
+        self.stored(text, table_fields(&own))
     }
 
     /// Plans an expression of the catalog, which sees nothing but `fields`.
@@ -215,6 +248,26 @@ impl Planner<'_> {
             }
             other => other,
         })
+    }
+
+    /// Plans `DEFAULT(column)`.
+    pub(super) fn default_at(&mut self, path: &[String]) -> Result<Expr> {
+        let mut found =
+            self.scopes.iter().rev().filter_map(|it| find(&it.fields, path).transpose());
+        let Some((table, at)) = found.next().transpose()?.and_then(|it| it.origin.clone()) else {
+            bail!(UnknownColumn, "Unknown column '{}'", path.join("."))
+        };
+        let column = &table.columns[at];
+        match &column.default {
+            Some(text) if text.starts_with('(') || column.generated.is_some() => {
+                Err(Error::unsupported("DEFAULT() of a column whose default is an expression"))
+            }
+            None if column.is_auto_increment => Ok(Expr::Constant(0.into())),
+            None if column.is_not_null || column.needs_value => {
+                bail!(NoDefault, "Field '{}' doesn't have a default value", column.name)
+            }
+            _ => Ok(self.column_value(&ast::Expr::Default, column)?.cast(&column.ty.widened())),
+        }
     }
 
     pub(super) fn column_value(&mut self, value: &ast::Expr, column: &Column) -> Result<Expr> {

@@ -6,7 +6,7 @@ use super::plans::{Planned, Snapshot};
 use super::transaction::Access;
 use super::{Session, maintenance};
 use crate::datum::{Collation, PACKET_BYTES_MAX, Value};
-use crate::error::{Error, Kind, Result, public};
+use crate::error::{Error, Kind, Result, bail, public};
 use crate::executor::{Changes, Executor, Resources};
 use crate::plan::Statement;
 use crate::result::{Done, ResultColumn, Rows, Sink};
@@ -272,6 +272,14 @@ impl Session {
                     outcome.found_rows += 1;
                     Ok(sink.row(&public)?)
                 })?;
+            }
+            (Statement::Update { rows, .. } | Statement::Delete { rows, .. }, _)
+                if !rows.is_restricted && self.variables.is_on("sql_safe_updates") =>
+            {
+                bail!(
+                    UnsafeUpdate,
+                    "You are using safe update mode and you tried to update a table without a WHERE that uses a KEY column."
+                )
             }
             (Statement::Insert(insert), _) => outcome.changes = executor.insert(insert)?,
             (Statement::Update { rows, targets }, _) => {

@@ -15,7 +15,8 @@ const OLD_COLLATION_NOTE: &str = "It sorts text as version 0.1.0 did; \
     ALTER TABLE ... CONVERT TO CHARACTER SET utf8mb4 rebuilds it";
 
 impl Session {
-    pub(super) fn check_tables(&self, names: &[ast::TableName]) -> Result<Rows> {
+    pub(super) fn check_tables(&mut self, names: &[ast::TableName]) -> Result<Rows> {
+        self.commit_unless_locked()?;
         let editor = self.instance.editor(self.variables.lock_wait(), &self.process.interrupt);
         let mut txn = Txn::begin(editor.store, editor.options)?;
         let (catalog, mut rows) = (editor.store.catalog_at(txn.read_ts)?, Vec::new());

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use super::Session;
 use crate::error::{Result, public};
 use crate::result::{Done, Sink};
-use crate::syntax::{Dialect, Parsed, Script, Template};
+use crate::syntax::{self, Dialect, Parsed, Script, Template};
 
 /// Maximum number of templates of a session. When it is reached, those that were not used twice are dropped.
 const TEMPLATES_MAX: usize = 128;
@@ -24,7 +24,7 @@ impl Templates {
             *is_reused = true;
             return Some(parsed.clone());
         }
-        let parsed = Arc::new(Script::in_dialect(&key.0, key.1).ok()?.only_statement().ok()?);
+        let parsed = Arc::new(syntax::template(&key.0, key.1).ok()?);
         while self.0.len() >= TEMPLATES_MAX {
             self.0.retain(|_, (_, is_reused)| std::mem::take(is_reused));
         }

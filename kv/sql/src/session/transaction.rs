@@ -33,6 +33,10 @@ impl Session {
                 });
             }
             Control::Commit | Control::Rollback if self.has_table_locks => {}
+            // They also end a transaction that `SET TRANSACTION` has only prepared.
+            Control::Commit | Control::Rollback if self.txn.is_none() => {
+                self.next_transaction = None
+            }
             Control::Commit => self.commit()?,
             Control::Rollback => drop(self.take_transaction()),
             Control::Savepoint(name) => {
@@ -85,6 +89,11 @@ impl Session {
         txn.options.lock_wait = self.variables.lock_wait();
         txn.options.local.clone_from(&self.local_rows);
         txn.commit()
+    }
+
+    /// Commits implicitly, for a statement that keeps the snapshot of `LOCK TABLES`.
+    pub(super) fn commit_unless_locked(&mut self) -> Result<()> {
+        if self.has_table_locks { Ok(()) } else { self.commit() }
     }
 
     pub(super) fn take_transaction(&mut self) -> Option<Txn> {

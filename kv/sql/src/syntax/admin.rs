@@ -1,9 +1,8 @@
-//! Grammar of `SET`, `SHOW` and account management.
+//! Grammar of `SET` and `SHOW`.
 
-use super::ast::{Account, Expr, Granted, ServerSubject, Setting, Show, Subject, TableName};
+use super::ast::{Expr, ServerSubject, Setting, Show, Subject, TableName};
 use super::charset::chosen;
 use super::parser::Parser;
-use crate::catalog::{AccountName, Password, Privilege};
 use crate::datum::{Charset, Collation};
 use crate::error::{Error, Result};
 
@@ -60,6 +59,9 @@ impl Parser<'_> {
         if self.eat_any(&["GLOBAL", "@@ GLOBAL", "PERSIST"]) {
             return Err(Error::unsupported("SET GLOBAL; set the variable in each session"));
         }
+        // Without a scope, these two are set as by `SET TRANSACTION`.
+        let is_once =
+            self.is_at("@@ transaction_isolation") || self.is_at("@@ transaction_read_only");
         self.eat_any(&["SESSION", "LOCAL"]);
         let name = self.variable()?;
         if !self.eat(":=") {
@@ -69,7 +71,7 @@ impl Parser<'_> {
             Expr::Column(words) if !name.starts_with('@') => Expr::literal(words.join(".")),
             value => value,
         };
-        Ok(Setting { name, value, is_once: false })
+        Ok(Setting { name, value, is_once })
     }
 
     pub(super) fn show(&mut self) -> Result<Show> {
@@ -125,86 +127,4 @@ impl Parser<'_> {
             other => return Err(Error::unsupported(&format!("SHOW {other}"))),
         })
     }
-
-    pub(super) fn account(&mut self) -> Result<Option<Account>> {
-        Ok(Some(if self.eat("CREATE USER") {
-            let (is_optional, name) = (self.eat("IF NOT EXISTS"), self.user()?);
-            let password = self.clause("IDENTIFIED", Self::password)?.flatten();
-            Account::Create { name, password, is_optional }
-        } else if self.eat("DROP USER") {
-            Account::Drop { is_optional: self.eat("IF EXISTS"), names: self.list(Self::user)? }
-        } else if self.eat("ALTER USER") {
-            Account::SetPassword(self.other_user()?, self.after("IDENTIFIED", Self::password)?)
-        } else if self.eat("SET PASSWORD") {
-            let user = self.clause("FOR", Self::other_user)?.flatten();
-            Account::SetPassword(user, Password::new(&self.after("=", Self::string)?))
-        } else if let Some(is_revoke) = self.choose([("GRANT", false), ("REVOKE", true)]) {
-            self.grant(is_revoke)?
-        } else {
-            return Ok(None);
-        }))
-    }
-
-    fn grant(&mut self, is_revoke: bool) -> Result<Account> {
-        let privileges = if self.eat_any(&["ALL PRIVILEGES", "ALL"]) {
-            Privilege::ALL.to_vec()
-        } else {
-            self.list(|parser| {
-                parser
-                    .choose(Privilege::ALL.map(|it| (it.name(), it)))
-                    .ok_or_else(|| parser.error())
-            })?
-        };
-        // `None` is the wildcard, which a quoted name never is.
-        let part = |parser: &mut Self| (!parser.eat("*")).then(|| parser.name()).transpose();
-        let on = match (self.after("ON", part)?, self.clause(".", part)?) {
-            (None, Some(None)) => Granted::All,
-            (None, None) => Granted::Database(None),
-            (Some(pattern), Some(None)) => Granted::Database(Some(database_of(&pattern)?)),
-            (Some(table), None) => Granted::Table(TableName { database: None, table }),
-            (database @ Some(_), Some(Some(table))) => {
-                Granted::Table(TableName { database, table })
-            }
-            (None, Some(Some(_))) => return Err(self.error()),
-        };
-        let user = self.after(if is_revoke { "FROM" } else { "TO" }, Self::user)?;
-        let is_super = privileges.contains(&Privilege::Super) && matches!(on, Granted::All);
-        if self.eat("WITH GRANT OPTION") && !is_super {
-            return Err(Error::unsupported("WITH GRANT OPTION; SUPER ON *.* permits granting"));
-        }
-        Ok(Account::Grant { privileges, on, user, is_revoke })
-    }
-
-    fn user(&mut self) -> Result<AccountName> {
-        let name = self.word()?;
-        match self.clause("@", Self::word)?.as_deref() {
-            None | Some("%") => Ok(AccountName { name, is_local: false }),
-            Some("localhost" | "127.0.0.1" | "::1") => Ok(AccountName { name, is_local: true }),
-            Some(_) => Err(Error::unsupported("hosts other than '%' and 'localhost'")),
-        }
-    }
-
-    /// Returns the name of an account; `None` for the current one.
-    pub(super) fn other_user(&mut self) -> Result<Option<AccountName>> {
-        let is_current = self.eat_any(&["CURRENT_USER ( )", "CURRENT_USER", "USER ( )"]);
-        Ok(if is_current { None } else { Some(self.user()?) })
-    }
-
-    fn password(&mut self) -> Result<Option<Password>> {
-        self.clause("WITH", Self::word)?;
-        Ok(Password::new(&self.after("BY", Self::string)?))
-    }
-}
-
-/// Returns the database that the pattern of a grant names. As with MySQL's `partial_revokes`, `_` stands for itself.
-fn database_of(pattern: &str) -> Result<String> {
-    let (mut name, mut letters) = (String::new(), pattern.chars());
-    while let Some(letter) = letters.next() {
-        name.push(match letter {
-            '\\' => letters.next().unwrap_or(letter),
-            '%' => return Err(Error::unsupported("wildcards in GRANT; name each database")),
-            _ => letter,
-        });
-    }
-    Ok(name)
 }

@@ -10,7 +10,7 @@ use crate::error::{Result, bail};
 
 pub(crate) use query::{
     Arithmetic, Body, Call, Comparison, Cte, Expr, Frame, FrameBound, Item, Join, JoinCondition,
-    Limit, Lock, Locking, Order, Query, Select, SetOperator, Source, Strength, Window,
+    Limit, Lock, Locking, Order, Origin, Query, Select, SetOperator, Source, Strength, Window,
 };
 
 #[derive(Debug)]
@@ -43,7 +43,9 @@ pub(crate) enum Statement {
     /// Names are in lower case. Without a text, the statement of this name is forgotten.
     Prepare(String, Option<Expr>),
     Execute(String, Vec<Expr>),
-    /// A comment, or a statement without an effect here, such as `FLUSH PRIVILEGES`.
+    /// `FLUSH TABLES` or `FLUSH PRIVILEGES`, which only commit.
+    Flush,
+    /// A comment, or a statement without an effect here.
     Nothing,
 }
 
@@ -314,6 +316,8 @@ pub(crate) enum Account {
     SetPassword(Option<AccountName>, Option<Password>),
     Grant {
         privileges: Vec<Privilege>,
+        /// The names of MySQL's privileges that are a part of another one here, each with that one.
+        parts: Vec<(&'static str, Privilege)>,
         on: Granted,
         user: AccountName,
         is_revoke: bool,

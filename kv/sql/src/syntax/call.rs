@@ -119,7 +119,10 @@ impl Parser<'_> {
     }
 
     fn unit(&mut self) -> Result<&'static str> {
-        self.choose(UNITS.map(|it| (it, it))).ok_or_else(|| self.error())
+        let odbc = |parser: &mut Self| {
+            UNITS.into_iter().find(|unit| parser.eat(&format!("SQL_TSI_{unit}")))
+        };
+        self.choose(UNITS.map(|it| (it, it))).or_else(|| odbc(self)).ok_or_else(|| self.error())
     }
 
     fn extract(&mut self) -> Result<Expr> {

@@ -25,7 +25,7 @@ impl Parser<'_> {
         };
         match name.as_str() {
             "enum" => return Ok((Type::Enum(self.words()?), Limits::default())),
-            "set" => return Ok((Type::Set(self.words()?), Limits::default())),
+            "set" => return Ok((Type::Set(self.members()?), Limits::default())),
             "geometry" | "point" | "linestring" | "polygon" => {
                 return Err(Error::unsupported("spatial types"));
             }
@@ -59,6 +59,15 @@ impl Parser<'_> {
 
     fn words(&mut self) -> Result<Words> {
         self.tuple(|parser| Ok(parser.string()?.trim_end_matches(' ').to_owned())).map(Words::new)
+    }
+
+    /// Parses the members of a `SET`, whose values separate them by commas.
+    fn members(&mut self) -> Result<Words> {
+        let words = self.words()?;
+        if let Some(word) = words.iter().find(|it| it.contains(',')) {
+            bail!(InvalidMember, "Illegal set '{word:.192}' value found during parsing");
+        }
+        Ok(words)
     }
 
     /// Parses the target of `CAST`, and returns the cast.

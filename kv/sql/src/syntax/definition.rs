@@ -10,7 +10,8 @@ use crate::datum::{Charset, Collation, Type};
 use crate::error::{Error, Result};
 
 /// Options that have no meaning here. Each is followed by a word.
-const IGNORED_OPTIONS: &[&str] = &["ENGINE", "ROW_FORMAT", "ALGORITHM", "LOCK", "USING"];
+const IGNORED_OPTIONS: &[&str] =
+    &["ENGINE", "ROW_FORMAT", "ALGORITHM", "LOCK", "USING", "TABLESPACE"];
 
 /// The same for options that are followed by a value.
 const IGNORED_SETTINGS: &[&str] = &[

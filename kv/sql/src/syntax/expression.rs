@@ -208,7 +208,7 @@ impl Parser<'_> {
             Token::Symbol("?") => {
                 self.at += 1;
                 self.parameters += 1;
-                Ok(Expr::Parameter(self.parameters - 1))
+                Ok(Expr::Parameter(self.parameters - 1, self.parameter_origin))
             }
             Token::Symbol("@" | "@@") => {
                 let name = self.variable()?;
@@ -233,6 +233,9 @@ impl Parser<'_> {
         Ok(match word {
             "null" => Expr::Literal(Value::Null),
             "true" | "false" => Expr::Boolean(word == "true"),
+            "default" if self.is_at("(") => {
+                Expr::call(word, [Expr::Column(self.parenthesized(Self::path)?)])
+            }
             "default" => Expr::Default,
             "case" => self.case()?,
             "interval"

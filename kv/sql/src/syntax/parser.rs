@@ -5,7 +5,7 @@ use std::iter::repeat_n;
 use std::ops::Range;
 
 use super::Dialect;
-use super::ast::{Locking, TableName};
+use super::ast::{Locking, Origin, TableName};
 use super::lexer::{Token, syntax_error, tokenize, tokenize_from};
 use crate::catalog::quote_name;
 use crate::datum::Value;
@@ -47,6 +47,7 @@ pub(super) struct Parser<'a> {
     deepest: usize,
     /// Whether the text comes from the catalog, where version 0.1.0 stored any name of a collation.
     pub(super) is_stored: bool,
+    pub(super) parameter_origin: Origin,
     /// Whether the next `SELECT` begins a statement, and so may have `INTO` after its select list.
     pub(super) may_assign: bool,
     /// The variables of that `INTO`.
@@ -73,6 +74,7 @@ impl<'a> Parser<'a> {
             depth: 0,
             deepest: 0,
             is_stored: false,
+            parameter_origin: Origin::Client,
             may_assign: false,
             assigned: Vec::new(),
             parameters: 0,

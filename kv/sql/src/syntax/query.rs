@@ -161,12 +161,12 @@ impl Parser<'_> {
     fn item(&mut self) -> Result<Item> {
         let start = self.at;
         if self.eat("*") {
-            return Ok(Item::All(None, self.span_since(start)));
+            return Ok(Item::All(Vec::new(), self.span_since(start)));
         }
         let expr = self.expr()?;
         let name = match &expr {
             Expr::Column(path) if self.eat(". *") => {
-                return Ok(Item::All(path.last().cloned(), self.span_since(start)));
+                return Ok(Item::All(path.clone(), self.span_since(start)));
             }
             _ if self.eat("AS") || self.is_at_name() || self.is_at_string() => {
                 return Ok(Item::Named(expr, self.word()?, true));

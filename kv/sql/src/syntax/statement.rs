@@ -93,10 +93,9 @@ impl Parser<'_> {
             Statement::Prepare(self.name()?.to_lowercase(), None)
         } else if self.eat("EXECUTE") {
             Statement::Execute(self.name()?.to_lowercase(), self.list_clause("USING", Self::expr)?)
-        } else if self.is_finished()
-            || self.is_at(";")
-            || self.eat_any(&["FLUSH PRIVILEGES", "FLUSH TABLES", "FLUSH LOCAL TABLES"])
-        {
+        } else if self.eat_any(&["FLUSH PRIVILEGES", "FLUSH TABLES", "FLUSH LOCAL TABLES"]) {
+            self.refuse(&["WITH READ LOCK"]).map(|()| Statement::Flush)?
+        } else if self.is_finished() || self.is_at(";") {
             Statement::Nothing
         } else if self.eat_any(&DROPS_OF_PROGRAMS) {
             self.path().map(|_| Statement::Nothing)?

@@ -80,7 +80,7 @@ fn deep_statements_run_or_are_refused() {
         );
         execute(
             &mut session,
-            "CREATE VIEW v AS SELECT 1; CREATE OR REPLACE VIEW v AS SELECT * FROM v",
+            "CREATE VIEW v AS SELECT 1; CREATE VIEW w AS SELECT * FROM v; DROP VIEW v; RENAME TABLE w TO v",
         )
         .unwrap();
         assert_eq!(failure(&mut session, "SELECT * FROM v"), Some(Kind::TooComplex));

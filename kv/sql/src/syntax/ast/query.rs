@@ -89,8 +89,8 @@ pub(crate) struct Select {
 
 #[derive(Clone, Debug)]
 pub(crate) enum Item {
-    /// All columns, of one table or of all; and the position of the item in the text.
-    All(Option<String>, Range<usize>),
+    /// All columns, of the table at a path or, if that is empty, of all; and the position of the item in the text.
+    All(Vec<String>, Range<usize>),
     /// An expression with its name, and whether that is an alias.
     Named(Expr, String, bool),
 }
@@ -162,13 +162,21 @@ pub(crate) enum Locking {
     NoWait,
 }
 
+/// The author of a `?`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Origin {
+    Client,
+    /// A [template](crate::syntax::Template), in which it stands for a literal.
+    Template,
+}
+
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Expr {
     Literal(Value),
     Boolean(bool),
     /// A string that names its character set, such as `_utf8mb4'a'`.
     Introduced(Value),
-    Parameter(usize),
+    Parameter(usize, Origin),
     /// A column, possibly after its table and its database.
     Column(Vec<String>),
     /// In lower case. The name of a user variable begins with `@`.
