@@ -30,7 +30,7 @@ mod large;
 mod pessimistic;
 mod rewrite;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -70,6 +70,8 @@ pub struct Transaction {
     failure: Option<KeyError>,
     /// Keys of requests for locks that have failed or were cancelled, and may have locked them all the same.
     maybe_locked: Vec<Bytes>,
+    /// Keys whose locks were refused. A late copy of such a request may still be granted.
+    refused: BTreeSet<Bytes>,
     /// Read set; `None` unless the transaction is serializable.
     reads: Option<Reads>,
     /// Timestamp of the newest pessimistic lock; zero without one.
@@ -158,8 +160,8 @@ impl Client {
     }
 
     /// Removes the versions of all keys that were overwritten or removed before `safe_point`, but none that a
-    /// service with a safe point of its own still needs. Older transactions that are alive are waited for.
-    /// Returns the effective safe point: reads at an earlier timestamp fail. The scheduler runs this periodically: see
+    /// service with a safe point of its own still needs. Older transactions that are alive get ten seconds to end,
+    /// and are then rolled back. Returns the effective safe point: reads at an earlier timestamp fail. The scheduler runs this periodically: see
     /// [`Config::gc_keep_ms`](proto::scheduler::Config::gc_keep_ms).
     ///
     /// # Errors
@@ -191,6 +193,7 @@ impl Transactions {
             writes,
             failure: None,
             maybe_locked: Vec::new(),
+            refused: BTreeSet::new(),
             reads,
             for_update_ts,
             primary,

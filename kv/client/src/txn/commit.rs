@@ -51,6 +51,7 @@ impl Transaction {
     pub async fn commit_under(mut self, lease: Option<Lease>) -> Result<Timestamp> {
         self.check_failure()?;
         self.check_unknown_locks(self.writes.keys())?;
+        self.lock_refused(self.refused_among(self.writes.keys())).await?;
         let lease = lease.map(|it| self.hold(it));
         let (txns, start_ts) = (self.snapshot.txns().clone(), self.start_ts());
         // The prewrite detects conflicts on written keys; other reads are validated separately.
@@ -76,6 +77,8 @@ impl Transaction {
             primary,
             start_ts,
             for_update_ts: self.for_update_ts,
+            // Asks readers to wait for the validation: see `Patience::of_reader`.
+            min_commit_ts: if reads.is_some() { start_ts.next() } else { Timestamp::default() },
             // A region that would choose a later timestamp falls back to two phases.
             max_commit_ts: lease.as_ref().map(|it| it.expiry),
             ..Prewrite::default()
@@ -205,6 +208,7 @@ impl Transactions {
         Ok(Prewritten::Locked)
     }
 
+    /// Prewrites some keys. Unless `common` has a `min_commit_ts`, that is after all transactions committed so far.
     pub(super) async fn prewrite_part(
         &self,
         common: &Prewrite,
@@ -221,8 +225,10 @@ impl Transactions {
             let prewrite = Prewrite {
                 mutations: mutations.to_vec(),
                 ttl_ms: LOCK_TTL_MS + common.start_ts.ms_until(now),
-                // After all transactions that were committed before.
-                min_commit_ts: now.next(),
+                min_commit_ts: match common.min_commit_ts {
+                    Timestamp(0) => now.next(),
+                    chosen => chosen,
+                },
                 max_commit_ts: common
                     .max_commit_ts
                     .into_iter()

@@ -128,9 +128,11 @@ impl Transactions {
         }
     }
 
-    /// Resolves the locks of all transactions up to a timestamp.
+    /// Resolves the locks of all transactions up to a timestamp. Once it has waited for one in vain, it rolls back those that
+    /// are alive: their reads fail from the safe point on anyway.
     async fn resolve_all(&self, max_ts: Timestamp) -> Result<()> {
         let (mut start, mut patience) = (Some(Bytes::new()), Patience::new(None));
+        let mut has_waited = false;
         while let Some(first) = start.clone() {
             let scan = Read::ScanLocks { start: first, end: None, limit: LOCKS, max_ts };
             let Response::Locks { locks, next } = self.read(scan).await? else {
@@ -139,11 +141,17 @@ impl Transactions {
             let rest = locks.first().map(|it| it.key.clone()).or(next);
             // The limit is for the wait at one lock, however many there are.
             if std::mem::replace(&mut start, rest) != start {
-                patience = Patience::new(None);
+                patience = if has_waited { Patience::exhausted() } else { Patience::new(None) };
             }
             let locks: Vec<KeyError> = locks.into_iter().map(KeyError::Locked).collect();
-            if !locks.is_empty() {
-                self.resolve(locks, &mut patience).await?;
+            if locks.is_empty() {
+                continue;
+            }
+            match self.resolve(locks, &mut patience).await {
+                Err(Error::LockTimeout { .. }) if !has_waited => {
+                    (has_waited, patience) = (true, Patience::exhausted());
+                }
+                resolved => resolved?,
             }
         }
         Ok(())

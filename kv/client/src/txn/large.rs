@@ -56,7 +56,10 @@ impl LargeCommit {
         let Some(first) = mutations.first().map(|it| it.key.clone()) else { return Ok(()) };
         self.state = State::Failed;
         let txn = &mut self.txn;
-        txn.check_unknown_locks(mutations.iter().filter(|it| it.op != Op::Lock).map(|it| &it.key))?;
+        let written = mutations.iter().filter(|it| it.op != Op::Lock).map(|it| &it.key);
+        txn.check_unknown_locks(written.clone())?;
+        let refused = txn.refused_among(written);
+        txn.lock_refused(refused).await?;
         let txns = &txn.snapshot.txns().clone();
         let (start_ts, for_update_ts) = (txn.start_ts(), txn.for_update_ts);
         let is_first = txn.primary.is_none();

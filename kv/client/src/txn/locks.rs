@@ -29,6 +29,9 @@ const WAIT_KNOWN_MS: u64 = 1000;
 /// Time in milliseconds for which a request waits in a store's queue before it asks whether the holder is alive.
 const TRUST_MS: u64 = 250;
 
+/// Time in milliseconds for which a reader lets a commit validate its reads.
+const VALIDATION_MS: u64 = 2000;
+
 /// Maximum number of keys that one request locks, commits or rolls back.
 pub(super) const STEP_KEYS: usize = 1024;
 
@@ -65,6 +68,10 @@ pub(super) struct Patience {
     expires_ms: u64,
     /// Longest wait; `None` means [`WAIT_MAX`].
     limit: Option<Duration>,
+    /// See [`Patience::of_reader`].
+    lets_validate: bool,
+    /// Whether it treats every lock as expired.
+    is_exhausted: bool,
 }
 
 impl Patience {
@@ -75,6 +82,26 @@ impl Patience {
     /// Creates the backoff of a write that can wait in a store's lock queue.
     pub(super) fn in_queue(waiter: Timestamp) -> Patience {
         Patience { is_queued: true, ..Patience::new(Some(waiter)) }
+    }
+
+    /// Creates the backoff of a plain read, which at first waits for a commit that validates its reads. Pushing that commit
+    /// would make it validate again at a later timestamp, so a stream of readers would starve it. Its locks have the least
+    /// `min_commit_ts` possible.
+    pub(super) fn of_reader() -> Patience {
+        Patience { lets_validate: true, ..Patience::default() }
+    }
+
+    /// Creates the backoff of one who rolls back even the transactions that are alive.
+    pub(super) fn exhausted() -> Patience {
+        Patience { is_exhausted: true, ..Patience::default() }
+    }
+
+    /// Returns the timestamp past which a read at `read_ts` pushes the commit of a lock; zero if it waits instead.
+    fn push_past(&self, lock: &LockInfo, read_ts: Timestamp, now: Timestamp) -> Timestamp {
+        let is_validating = lock.min_commit_ts == lock.start_ts.max(lock.for_update_ts).next();
+        let is_early = self.since.is_none_or(|since| since.ms_until(now) < VALIDATION_MS);
+        let waits = self.lets_validate && is_validating && is_early && read_ts != ReadPoint::LATEST;
+        if waits { Timestamp::default() } else { read_ts }
     }
 
     /// Limits the wait. Locks that are met first are resolved in any case: their transactions may have ended.
@@ -171,7 +198,8 @@ impl Transactions {
             let (lock, keys) = (&same[0], same.iter().map(|it| it.key.clone()).collect());
             let (key, start_ts) = (lock.key.clone(), lock.start_ts);
             let expires_ms = lock.ttl_ms.saturating_sub(start_ts.ms_until(now));
-            match self.fate(lock, point.ts, now).await? {
+            let current_ts = if patience.is_exhausted { ReadPoint::LATEST } else { now };
+            match self.fate(lock, patience.push_past(lock, point.ts, now), current_ts).await? {
                 Fate::Committed(commit_ts) => {
                     let is_seen = commit_ts <= point.ts;
                     if is_seen { &mut point.committed } else { &mut point.ignored }.push(start_ts);

@@ -169,6 +169,24 @@ impl Transaction {
         }
     }
 
+    /// Returns those of the keys whose locks were refused, and not granted since.
+    pub(super) fn refused_among<'k>(&self, keys: impl Iterator<Item = &'k Bytes>) -> Vec<Bytes> {
+        keys.filter(|key| self.refused.contains(*key)).cloned().collect()
+    }
+
+    /// Locks keys whose locks were refused, and fails if one may have changed since the start. The prewrite cannot check
+    /// that: it looks for no conflict if a late copy of the refused request has locked the key.
+    pub(super) async fn lock_refused(&mut self, keys: Vec<Bytes>) -> Result<()> {
+        let start_ts = self.start_ts();
+        for key in keys {
+            let locked = Box::pin(self.lock_keys(std::slice::from_ref(&key), start_ts)).await;
+            if !locked.map_err(Error::into_unfinished)? {
+                return Err(KeyError::ReadChanged { key, start_ts }.into());
+            }
+        }
+        Ok(())
+    }
+
     /// Whether the lock of a key may have been lost. It must not be requested again: the new lock could be that of a newer
     /// version, and would hide the loss from the commit.
     fn is_in_memory(&self, key: &Bytes) -> bool {
@@ -224,6 +242,13 @@ impl Transaction {
         let is_refused = matches!(granted, Err(Error::Conflict { .. } | Error::LockTimeout { .. }));
         if granted.is_ok() || is_refused && keys.len() == 1 {
             self.maybe_locked.truncate(earlier);
+        }
+        match (&granted, keys) {
+            (Ok(_), _) => keys.iter().for_each(|key| _ = self.refused.remove(key)),
+            // Any copy of the request meets the same version.
+            (Err(Error::Conflict { source }), _) if is_newer_version(source) => {}
+            (_, [key]) if is_refused => _ = self.refused.insert(key.clone()),
+            _ => {}
         }
         if granted.is_ok() && earlier > 0 {
             let locked: BTreeSet<&Bytes> = keys.iter().collect();

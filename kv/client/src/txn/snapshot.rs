@@ -169,7 +169,8 @@ impl Snapshot {
     ) -> Result<Response> {
         let mut point = ReadPoint { ts: self.ts, ..ReadPoint::default() };
         point.ignored.extend(self.ignored);
-        let mut patience = Patience::new(None);
+        // Two commits that validate their reads must not wait for each other.
+        let mut patience = self.ignored.map_or_else(Patience::of_reader, |_| Patience::new(None));
         loop {
             match self.txns.read_with(read(point.clone()), program).await? {
                 Response::Failed(mut errors) => {

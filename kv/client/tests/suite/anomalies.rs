@@ -4,22 +4,26 @@
 //! The keys `1` and `2` have the values 10 and 20. They are in one region, and `z` is in another one.
 
 use std::sync::Arc;
+use std::time::Duration;
 
-use tinykv_client::{Error, Isolation, Transaction, Transactions, TxnOptions};
+use proto::Request;
+use proto::txn::PessimisticLock;
+use tinykv_client::{Cluster, Error, Isolation, Transaction, Transactions, TxnOptions};
 
-use crate::support::local_cluster::Stores;
+use crate::support::local_cluster::{Process, Stores};
 
 const BOTH: [Isolation; 2] = [Isolation::Snapshot, Isolation::Serializable];
 
 struct Table {
     txns: Transactions,
+    process: Arc<Process>,
     isolation: Isolation,
 }
 
 impl Table {
     async fn new(isolation: Isolation) -> Table {
-        let stores: Arc<Stores> = Stores::new();
-        let table = Table { txns: stores.client(None).0, isolation };
+        let (txns, process) = Stores::new().client(None);
+        let table = Table { txns, process, isolation };
         let mut txn = table.begin().await;
         txn.put("1", "10");
         txn.put("2", "20");
@@ -253,7 +257,7 @@ async fn the_lock_of_a_failed_request_hides_no_conflict() {
         assert!(commits(other).await);
         let mut holder = table.begin().await;
         holder.get_for_update("z").await.unwrap();
-        one.limit_lock_wait(std::time::Duration::from_millis(50));
+        one.limit_lock_wait(Duration::from_millis(50));
         let keys = ["2", "1", "z"].map(bytes::Bytes::from);
         assert!(one.batch_get_for_update(&keys).await.is_err());
         one.put("1", "11");
@@ -262,4 +266,62 @@ async fn the_lock_of_a_failed_request_hides_no_conflict() {
         assert!(matches!(result, Err(Error::Conflict { .. })), "{result:?}");
         assert_eq!(table.values().await, ["15", "20"]);
     }
+}
+
+/// The connection broke, the retry timed out, and the first copy arrives once the holder has committed.
+#[tokio::test(start_paused = true)]
+async fn the_late_copy_of_a_refused_request_hides_no_conflict() {
+    for (is_changed, is_large) in [(true, false), (true, true), (false, false), (false, true)] {
+        let table = Table::new(Isolation::Snapshot).await;
+        let (mut holder, mut one) = (table.begin().await, table.begin().await);
+        assert_eq!(get(&one, "1").await, "10");
+        holder.get_for_update("1").await.unwrap();
+        one.limit_lock_wait(Duration::from_millis(50));
+        assert!(matches!(one.get_for_update("1").await, Err(Error::LockTimeout { .. })));
+        if is_changed {
+            holder.put("1", "15");
+            assert!(commits(holder).await);
+            let start_ts = one.start_ts();
+            let late = PessimisticLock {
+                keys: vec!["1".into()],
+                primary: "1".into(),
+                start_ts,
+                for_update_ts: start_ts,
+                ttl_ms: 3000,
+                takes_newest: true,
+                ..PessimisticLock::default()
+            };
+            table.process.send(Request::TxnWrite(late.into())).await.unwrap();
+        } else {
+            holder.rollback().await.unwrap();
+        }
+        one.put("1", "11");
+        let result =
+            if is_large { one.into_large_commit().commit(None).await } else { one.commit().await };
+        assert_eq!(matches!(result, Err(Error::Conflict { .. })), is_changed, "{result:?}");
+        assert_eq!(table.values().await[0], if is_changed { "15" } else { "11" });
+    }
+}
+
+/// Each reader that passed its lock would send the commit back to a later timestamp, at which it has to read again.
+#[tokio::test(start_paused = true)]
+async fn readers_of_its_keys_do_not_starve_a_serializable_commit() {
+    let table = Table::new(Isolation::Serializable).await;
+    let mut one = table.begin().await;
+    for start in 100..150 {
+        assert_eq!(one.scan(format!("y{start}"), Some("z".into()), 1).await.unwrap(), []);
+    }
+    one.put("1", "11");
+    one.put("2", "21");
+    let readers = async {
+        loop {
+            let values = table.values().await;
+            assert!(values == ["10", "20"] || values == ["11", "21"], "{values:?}");
+        }
+    };
+    tokio::select! {
+        committed = one.commit() => drop(committed.unwrap()),
+        () = readers => {}
+    }
+    assert_eq!(table.values().await, ["11", "21"]);
 }

@@ -196,6 +196,18 @@ async fn collection_goes_on_for_as_long_as_locks_give_way() {
     assert_eq!(txns.locks("", None, 10).await.unwrap(), []);
 }
 
+/// A TiKV client renews its locks without holding the safe point back.
+#[tokio::test(start_paused = true)]
+async fn collection_rolls_back_a_live_transaction_from_before_the_safe_point() {
+    let (txns, process) = Stores::new().client(None);
+    let start_ts = txns.timestamp().await.unwrap();
+    let prewrite = Prewrite { ttl_ms: 3_600_000, ..prewrite_of(&["b", "p"], start_ts, false) };
+    process.send(proto::Request::TxnWrite(prewrite.into())).await.unwrap();
+    txns.collect_garbage(txns.timestamp().await.unwrap()).await.unwrap();
+    assert_eq!(txns.locks("", None, 10).await.unwrap(), []);
+    assert_eq!(txns.snapshot(txns.timestamp().await.unwrap()).get("p").await.unwrap(), None);
+}
+
 fn lock_of(key: &'static str, primary: &'static str, start_ts: Timestamp) -> PessimisticLock {
     let (keys, primary, for_update_ts) = (vec![key.into()], primary.into(), start_ts);
     PessimisticLock { keys, primary, start_ts, ttl_ms: 3000, for_update_ts, ..Default::default() }
