@@ -32,11 +32,10 @@ use serde::{Deserialize, Serialize};
 use crate::datum::Collation;
 use crate::error::{Error, Result, bail, error};
 
-pub(crate) use check::Check;
 pub(crate) use foreign_key::{Action, ForeignKey};
 pub(crate) use references::{Link, Parent, References};
 pub(crate) use statistics::{AllStatistics, Distribution, Statistics};
-pub(crate) use table::{Column, Generated, Index, IndexState, Limits, PartStyle, Table};
+pub(crate) use table::{Check, Column, Generated, Index, IndexState, Limits, PartStyle, Table};
 pub(crate) use user::{AccountName, Level, Password, Privilege, User};
 
 pub(crate) const VERSION_KEY: Bytes = Bytes::from_static(b"m_version");

@@ -1,15 +1,6 @@
-//! The checks of a table, and the names that MySQL gives them: [`Check`].
+//! The names that MySQL gives the checks of a table.
 
-use serde::{Deserialize, Serialize};
-
-use super::{Name, Table};
-
-/// A condition that no row may make false.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub(crate) struct Check {
-    pub(crate) name: String,
-    pub(crate) condition: String,
-}
+use super::{Check, Name, Table};
 
 impl Table {
     /// Adds a check. One without a name gets the first free number after `last`.

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use client::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use super::{Check, ForeignKey, Name};
+use super::{ForeignKey, Name};
 use crate::codec::{key, row};
 use crate::datum::{Collation, Type, Value};
 use crate::error::{Error, Kind, Result, error};
@@ -133,6 +133,13 @@ pub(crate) enum IndexState {
     WriteOnly,
     /// It is complete in all snapshots since the timestamp.
     Public(Timestamp),
+}
+
+/// A condition that no row may make false.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Check {
+    pub(crate) name: String,
+    pub(crate) condition: String,
 }
 
 impl Table {

@@ -2,7 +2,7 @@
 
 use super::Ddl;
 use super::draft::check_name;
-use crate::catalog::{AccountName, Level, Object, Privilege, User};
+use crate::catalog::{AccountName, Level, Object, Password, Privilege, User};
 use crate::error::{Error, Result, bail};
 use crate::syntax::ast::{Account, Granted};
 
@@ -15,30 +15,7 @@ impl Ddl<'_> {
         }
         match account {
             Account::Create { name, password, is_optional } => {
-                self.change(*is_optional, |catalog, edit| {
-                    check_name(&name.name)?;
-                    match catalog.users.get(&name.name).map(User::account_name) {
-                        Some(other) if other == *name => {
-                            bail!(UserOperation, "User {name} already exists")
-                        }
-                        Some(other) => {
-                            return Err(Error::unsupported(&format!(
-                                "two accounts of one name; {other} exists"
-                            )));
-                        }
-                        None => {}
-                    }
-                    let (AccountName { name, is_local }, password) =
-                        (name.clone(), password.clone());
-                    let id = edit.new_id();
-                    edit.add(&Object::User(User {
-                        id,
-                        name,
-                        is_local,
-                        password,
-                        ..User::default()
-                    }))
-                })
+                self.create_user(name, password.as_ref(), *is_optional)
             }
             Account::Drop { names, .. } if names.contains(own) => {
                 bail!(UserOperation, "Users cannot drop themselves")
@@ -81,6 +58,31 @@ impl Ddl<'_> {
                 })
             }
         }
+    }
+
+    fn create_user(
+        &mut self,
+        name: &AccountName,
+        password: Option<&Password>,
+        is_optional: bool,
+    ) -> Result<()> {
+        self.change(is_optional, |catalog, edit| {
+            check_name(&name.name)?;
+            match catalog.users.get(&name.name).map(User::account_name) {
+                Some(other) if other == *name => {
+                    bail!(UserOperation, "User {name} already exists")
+                }
+                Some(other) => {
+                    return Err(Error::unsupported(&format!(
+                        "two accounts of one name; {other} exists"
+                    )));
+                }
+                None => {}
+            }
+            let (AccountName { name, is_local }, password) = (name.clone(), password.cloned());
+            let id = edit.new_id();
+            edit.add(&Object::User(User { id, name, is_local, password, ..User::default() }))
+        })
     }
 
     fn level(&self, on: &Granted) -> Result<Level> {

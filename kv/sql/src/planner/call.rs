@@ -70,19 +70,7 @@ impl Planner<'_> {
         }
         if let Some(function) = Function::named(name) {
             self.random_calls += usize::from(function.is_volatile() && !function.needs_session());
-            // A time stays a time if less than days are added.
-            let unit = arguments
-                .get(2)
-                .and_then(Expr::as_constant)
-                .map(Value::to_text)
-                .unwrap_or_default();
-            let keeps_time = matches!(function.name(), "date_add" | "date_sub")
-                && ["hour", "minute", "second"].iter().any(|it| unit.ends_with(it));
-            for at in (0..arguments.len()).filter(|at| {
-                matches!(function.context(*at), Context::Moment | Context::DateParts) && !keeps_time
-            }) {
-                arguments[at] = self.dated(arguments[at].clone(), &Type::Date)?;
-            }
+            self.date_arguments(function, &mut arguments)?;
         }
         Ok(match self.scalar(name, arguments)? {
             // Text that comes from no other text has the collation of the connection. That of JSON is binary.
@@ -94,6 +82,21 @@ impl Planner<'_> {
             }
             other => other,
         })
+    }
+
+    /// Gives today's date to the times among the arguments that a function reads as dates.
+    fn date_arguments(&self, function: &Function, arguments: &mut [Expr]) -> Result<()> {
+        // A time stays a time if less than days are added.
+        let unit =
+            arguments.get(2).and_then(Expr::as_constant).map(Value::to_text).unwrap_or_default();
+        let keeps_time = matches!(function.name(), "date_add" | "date_sub")
+            && ["hour", "minute", "second"].iter().any(|it| unit.ends_with(it));
+        for at in (0..arguments.len()).filter(|at| {
+            matches!(function.context(*at), Context::Moment | Context::DateParts) && !keeps_time
+        }) {
+            arguments[at] = self.dated(arguments[at].clone(), &Type::Date)?;
+        }
+        Ok(())
     }
 
     /// Plans a call of a scalar function. Some convert their arguments depending on each other.

@@ -6,12 +6,11 @@ use super::operand::{
     as_json, as_number, as_text, before_text, call, map_results, operand_columns, read,
 };
 use super::parameter::Among;
-use super::quotient::{is_rounding, unrounded};
+use super::quotient::{combined, is_rounding, unrounded};
 use super::scope::Scope;
 use super::{Planner, folding};
 use crate::datum::{Charset, Collation, Context, Type, Value};
 use crate::error::{Result, bail};
-use crate::function::arithmetic;
 use crate::plan::{Expr, search};
 use crate::syntax::ast::{self, Arithmetic, Comparison, Strength};
 use crate::syntax::old_collation;
@@ -278,16 +277,4 @@ impl Planner<'_> {
         let (ty, _) = collation::derived(ty.without_words(), &parts, false)?;
         Ok(search::case(parts, ty))
     }
-}
-
-/// Applies an operator to two operands, which it reads as numbers.
-pub(super) fn combined(operator: Arithmetic, pair: [Expr; 2]) -> Expr {
-    let context =
-        if operator == Arithmetic::IntegerDivide { Context::Decimal } else { Context::Real };
-    let pair = pair.map(|it| match it {
-        Expr::Constant(Value::Bytes(_)) => as_number(it).cast(&Type::UNSIGNED),
-        _ => read(unrounded(it), context),
-    });
-    let ty = arithmetic::result_type(operator, &pair[0].ty(), &pair[1].ty());
-    Expr::Arithmetic(operator, Box::new(pair), ty)
 }

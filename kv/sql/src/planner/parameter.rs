@@ -5,8 +5,8 @@
 //! made a parameter of it.
 
 use super::Planner;
-use super::expression::combined;
 use super::operand::read;
+use super::quotient::combined;
 use crate::datum::{Context, Type, Value};
 use crate::error::Result;
 use crate::plan::Expr;

@@ -1,7 +1,8 @@
-//! The extra digits of a quotient, which pass through choices such as `IF` and `COALESCE` into further arithmetic.
+//! Arithmetic on two operands, and the extra digits of a quotient, which pass into it through choices such as `IF` and `COALESCE`.
 
-use super::operand::map_results;
-use crate::datum::{Context, Type};
+use super::operand::{as_number, map_results, read};
+use crate::datum::{Context, Type, Value};
+use crate::function::arithmetic;
 use crate::plan::Expr;
 use crate::syntax::ast::Arithmetic;
 
@@ -41,4 +42,16 @@ fn untyped(expr: Expr) -> Expr {
         }
         other => other,
     }
+}
+
+/// Applies an operator to two operands, which it reads as numbers.
+pub(super) fn combined(operator: Arithmetic, pair: [Expr; 2]) -> Expr {
+    let context =
+        if operator == Arithmetic::IntegerDivide { Context::Decimal } else { Context::Real };
+    let pair = pair.map(|it| match it {
+        Expr::Constant(Value::Bytes(_)) => as_number(it).cast(&Type::UNSIGNED),
+        _ => read(unrounded(it), context),
+    });
+    let ty = arithmetic::result_type(operator, &pair[0].ty(), &pair[1].ty());
+    Expr::Arithmetic(operator, Box::new(pair), ty)
 }
