@@ -327,6 +327,7 @@ impl Client {
             _ => self.leader_for(request)?,
         };
         match self.attempt(&self.inner.servers.at(&leader), message, call, stage).await {
+            Err(error) if is_busy(&error) => None,
             Err(error) if error.may_repeat() || matches!(error, Error::Redirect { .. }) => {
                 self.inner.leaders.failed(&leader);
                 self.inner.regions.failed(&leader);
@@ -353,6 +354,7 @@ impl Client {
             let request = Request::InRegion(InRegion { region, request: request.clone() });
             match self.attempt(&servers.at(&leader), &request.into(), call, stage).await {
                 Err(Error::Region { refusal, .. }) => regions.refused(key, &leader, *refusal),
+                Err(error) if is_busy(&error) => return None,
                 Err(error) if error.may_repeat() => {
                     regions.failed(&leader);
                     return None;
@@ -521,4 +523,10 @@ fn expired(stage: Stage, server: &Server, writes: bool, timeout: Duration) -> Er
             Error::Unfinished { cause: Cause::Deadline { timeout } }
         }
     }
+}
+
+/// Whether a store has too much to do. It still leads its regions: without their routes, every request would take a detour
+/// through another store, and add to the load.
+fn is_busy(error: &Error) -> bool {
+    matches!(error, Error::Retry { source, .. } if source.code == proto::ErrorCode::ServerIsBusy)
 }

@@ -116,14 +116,7 @@ impl Transaction {
                 return Err(error);
             }
         };
-        // Committed. A client that encounters a remaining lock first resolves it too.
-        let noted = txns.finishing.note(start_ts, commit_ts);
-        txns.cluster.clone().spawn(Box::pin(async move {
-            for keys in keys.chunks(STEP_KEYS) {
-                drop(txns.step(Write::Commit { keys: keys.to_vec(), start_ts, commit_ts }).await);
-            }
-            drop(noted);
-        }));
+        txns.finish_later(keys, start_ts, commit_ts);
         Ok(commit_ts)
     }
 }
@@ -161,6 +154,17 @@ fn is_final(error: &Error) -> bool {
 }
 
 impl Transactions {
+    /// Commits the keys of a committed transaction in the background. A client that meets one of its locks first does so too.
+    fn finish_later(self, keys: Vec<Bytes>, start_ts: Timestamp, commit_ts: Timestamp) {
+        let noted = self.finishing.note(start_ts, commit_ts);
+        self.cluster.clone().spawn(Box::pin(async move {
+            for keys in keys.chunks(STEP_KEYS) {
+                drop(self.step(Write::Commit { keys: keys.to_vec(), start_ts, commit_ts }).await);
+            }
+            drop(noted);
+        }));
+    }
+
     /// Returns the mode of a commit, whose mutations are sorted: two phases if it is too large for another one.
     fn mode_of(
         &self,

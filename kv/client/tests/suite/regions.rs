@@ -280,6 +280,25 @@ async fn a_leader_that_lets_a_write_time_out_is_not_asked_again() {
     written.unwrap();
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_busy_leader_is_not_forgotten() {
+    let (client, mut store, mut dock) = connected_by_regions().await;
+    let raw = client.raw();
+    let (value, mut leader) = tokio::join!(raw.get("k"), async {
+        locate(&mut store, range(7), "leader").await;
+        let mut leader = dock.greeted().await;
+        let (id, ..) = named(&mut leader).await;
+        let busy = proto::Error::retry(proto::ErrorCode::ServerIsBusy, 0, "busy");
+        leader.send(id, Message::Error(busy)).await;
+        let (id, _) = store.request().await;
+        store.value(id, "1").await;
+        leader
+    });
+    assert_eq!(value.unwrap().as_deref(), Some(&b"1"[..]));
+    let (value, ()) = tokio::join!(raw.get("k"), serve(&mut leader, 7, "2"));
+    assert_eq!(value.unwrap().as_deref(), Some(&b"2"[..]));
+}
+
 fn start(folder: &tempfile::TempDir) -> Running {
     let path = format!("--path={}", folder.path().display());
     let args = [
