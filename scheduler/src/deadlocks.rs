@@ -22,14 +22,19 @@ const WAIT_MS: u64 = 3000;
 pub(crate) struct Waits {
     /// By waiter and holder: the wait, and when it is forgotten.
     waits: BTreeMap<(Timestamp, Timestamp), (WaitFor, u64)>,
+    /// When forgotten waits are removed next. That visits all of them.
+    sweep_ms: u64,
 }
 
 impl Waits {
     /// Adds a wait. If the holder waits for the waiter already, it returns the cycle instead: the transaction that
     /// would wait is the victim.
     pub(crate) fn add(&mut self, wait: WaitFor, now_ms: u64) -> Option<Vec<WaitFor>> {
-        self.waits.retain(|_, (_, end)| *end > now_ms);
-        let cycle = self.path(wait.holder, wait.waiter);
+        if now_ms >= self.sweep_ms {
+            self.waits.retain(|_, (_, end)| *end > now_ms);
+            self.sweep_ms = now_ms + WAIT_MS;
+        }
+        let cycle = self.path(wait.holder, wait.waiter, now_ms);
         if cycle.is_none() {
             self.waits.insert((wait.waiter, wait.holder), (wait, now_ms + WAIT_MS));
         }
@@ -37,7 +42,7 @@ impl Waits {
     }
 
     /// Returns the shortest chain of waits from one transaction to another.
-    fn path(&self, from: Timestamp, to: Timestamp) -> Option<Vec<WaitFor>> {
+    fn path(&self, from: Timestamp, to: Timestamp, now_ms: u64) -> Option<Vec<WaitFor>> {
         let mut reached_by: BTreeMap<Timestamp, &WaitFor> = BTreeMap::new();
         let mut queue = VecDeque::from([from]);
         while let Some(waiter) = queue.pop_front() {
@@ -53,8 +58,8 @@ impl Waits {
                 return Some(path);
             }
             let own = self.waits.range((waiter, Timestamp(0))..=(waiter, Timestamp(u64::MAX)));
-            for ((_, holder), (wait, _)) in own {
-                if *holder != from && !reached_by.contains_key(holder) {
+            for ((_, holder), (wait, end)) in own {
+                if *end > now_ms && *holder != from && !reached_by.contains_key(holder) {
                     reached_by.insert(*holder, wait);
                     queue.push_back(*holder);
                 }

@@ -13,6 +13,7 @@
 //! - A region's epoch never falls, and at one epoch its term never does.
 //! - The load of a store is the sum over the regions that have a peer there.
 
+mod census;
 mod cover;
 mod flow;
 mod load;
@@ -25,6 +26,7 @@ use proto::peer::{Peer, Region, RegionId, StoreId};
 use proto::scheduler::RegionReport;
 
 use crate::mark;
+pub(crate) use census::{Census, Shape};
 pub(crate) use flow::Flow;
 pub(crate) use load::Load;
 
@@ -63,10 +65,11 @@ impl Known {
         Known { flow, range_since_ms, down_since_ms, lagging_since_ms, report }
     }
 
-    /// Whether a report differs in nothing that stores are counted by, sizes aside.
+    /// Whether a report differs in nothing that stores and regions are counted by, sizes aside.
     fn counts_like(&self, report: &RegionReport) -> bool {
-        let RegionReport { region, leader, pending, .. } = &self.report;
-        (region, leader, pending) == (&report.region, &report.leader, &report.pending)
+        let RegionReport { region, leader, pending, down, .. } = &self.report;
+        (region, leader, pending, down)
+            == (&report.region, &report.leader, &report.pending, &report.down)
     }
 
     pub(crate) fn region(&self) -> &Region {
@@ -102,6 +105,7 @@ pub(crate) struct Regions {
     by_id: BTreeMap<RegionId, Known>,
     by_start: BTreeMap<Bytes, RegionId>,
     loads: BTreeMap<StoreId, Load>,
+    census: Census,
     /// Number of regions that end where the next one begins, or have no end.
     joined: usize,
 }
@@ -177,6 +181,7 @@ impl Regions {
         for peer in &region.peers {
             self.loads.entry(peer.store).or_default().add(&report, *peer);
         }
+        self.census.add(&report);
         self.joined += self.joined_by(region);
         self.by_start.insert(region.start.clone(), region.id);
         self.by_id.insert(region.id, Known::new(report, before.as_ref(), now_ms));
@@ -187,6 +192,7 @@ impl Regions {
         let known = self.by_id.remove(&id)?;
         let region = known.region();
         self.by_start.remove(&region.start);
+        self.census.subtract(&known.report);
         self.joined -= self.joined_by(region);
         for peer in &region.peers {
             if let Some(load) = self.loads.get_mut(&peer.store) {
@@ -220,6 +226,10 @@ impl Regions {
 
     pub(crate) fn len(&self) -> usize {
         self.by_id.len()
+    }
+
+    pub(crate) fn census(&self) -> &Census {
+        &self.census
     }
 
     /// Returns the load of a store; `None` if no region has ever had a peer there.

@@ -119,6 +119,8 @@ struct Host {
     leader: Option<String>,
     /// Whether the state is being read, to lead with it.
     is_beginning: bool,
+    /// Whether garbage is being collected. A second collection would only slow the first one down.
+    is_collecting: bool,
     /// Values that prove that this process leads: the one saved last, and that of a save in flight.
     saved: [Option<Bytes>; 2],
     replies: HashMap<u64, Reply>,
@@ -147,6 +149,7 @@ impl Scheduling {
             client: client.clone(),
             leader: None,
             is_beginning: false,
+            is_collecting: false,
             saved: [None, None],
             replies: HashMap::new(),
             next_tag: 0,
@@ -397,13 +400,17 @@ impl Host {
                 }
                 self.scheduler.lock().saved(number, is_ours);
             }
-            Done::Collected(Ok(safe_point)) => {
-                log::info!("old versions were removed"; "safe_point" => safe_point.to_string());
-                self.scheduler.lock().collected(Ok(safe_point));
-            }
-            Done::Collected(Err(error)) => {
-                log::warn!("old versions were not removed"; "error" => error.to_string());
-                self.scheduler.lock().collected(Err(error.to_string()));
+            Done::Collected(result) => {
+                self.is_collecting = false;
+                match &result {
+                    Ok(safe_point) => {
+                        log::info!("old versions were removed"; "safe_point" => safe_point.to_string());
+                    }
+                    Err(error) => {
+                        log::warn!("old versions were not removed"; "error" => error.to_string());
+                    }
+                }
+                self.scheduler.lock().collected(result.map_err(|error| error.to_string()));
             }
             Done::Confirmed { number, value } => {
                 let is_ours = value.is_some() && self.saved.contains(&value);
@@ -425,7 +432,8 @@ impl Host {
             self.work
                 .spawn(async move { Done::Confirmed { number, value: read(&store, KEY).await } });
         }
-        if let Some(collect) = ready.collect {
+        if let Some(collect) = ready.collect.filter(|_| !self.is_collecting) {
+            self.is_collecting = true;
             let options = self.client.clone();
             self.work
                 .spawn(async move { Done::Collected(collect_garbage(collect, options).await) });

@@ -6,7 +6,7 @@ use proto::peer::{RegionId, StoreId};
 use proto::scheduler::{Regions, Response, Status, StoreAddress, StoreInfo, StoreState};
 
 use super::Leadership;
-use crate::regions::{Known, Load};
+use crate::regions::{Known, Load, Shape};
 use crate::state::{Phase, StoreRecord};
 
 /// Largest number of regions in one answer.
@@ -87,23 +87,20 @@ impl Leadership {
     pub(super) fn status(&self) -> Response {
         let state = self.saving.state();
         let wanted = state.config.replicas as usize;
-        let count = |is_so: &dyn Fn(&Known) -> bool| {
-            self.regions.iter().filter(|known| is_so(known)).count() as u64
-        };
+        let census = self.regions.census();
         let lost: BTreeSet<StoreId> =
             state.stores.keys().copied().filter(|store| self.is_silent(*store)).collect();
-        let has_lost =
-            |known: &Known| known.region().peers.iter().any(|peer| lost.contains(&peer.store));
+        let has_lost = |shape: &Shape| shape.stores.iter().any(|store| lost.contains(store));
         Response::Status(Box::new(Status {
             cluster: state.cluster,
             generation: state.generation,
             is_planning: self.is_planning,
             regions: self.regions.len() as u64,
             operators: self.operators.len() as u64,
-            missing_peers: count(&|known| known.voters().count() < wanted),
-            extra_peers: count(&|known| known.region().peers.len() > wanted),
-            down_peers: count(&|known| !known.report.down.is_empty() || has_lost(known)),
-            pending_peers: count(&|known| !known.report.pending.is_empty()),
+            missing_peers: census.count(|it| it.voters < wanted),
+            extra_peers: census.count(|it| it.stores.len() > wanted),
+            down_peers: census.count(|it| it.has_down || has_lost(it)),
+            pending_peers: census.count(|it| it.has_pending),
             uncovered: self.regions.uncovered(GAPS_MAX),
         }))
     }

@@ -18,6 +18,9 @@ impl Regions {
     /// Returns the first ranges of keys that are in no region.
     pub(crate) fn uncovered(&self, count_max: usize) -> Vec<KeyRange> {
         let mut gaps = Vec::new();
+        if self.cover_all() {
+            return gaps;
+        }
         // All keys before this are judged; `None` means that all are.
         let mut next = Some(Bytes::new());
         for region in self.from(&[]).map(super::Known::region) {
