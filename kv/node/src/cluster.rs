@@ -446,7 +446,7 @@ impl<R> Raft<R> {
         (self.out.tasks, self.out.chunks) = (ready.tasks, ready.chunks);
         for region in ready.region_changes {
             self.announcer.region_changed(self.shards.regions(), region, &mut self.out.notices);
-            self.maintenance.region_changed(region);
+            self.maintenance.region_changed(self.shards.regions(), region);
             self.router.region_changed(self.shards.regions(), region);
         }
         self.pass_events();

@@ -21,7 +21,7 @@ use raftstore::{Comparison, PeerChange, RegionStatus};
 use super::ClusterOptions;
 use super::backup::Backups;
 use super::job::Now;
-use super::members::{behind, check_majority_without, may_vote};
+use super::members::{behind, check_majority_without, is_beyond_repair, may_vote};
 use super::raft_log::RaftLogTask;
 use super::router::refusal;
 use super::shards::{Regions, Shards};
@@ -280,6 +280,9 @@ fn plan_add(
         None if !stores.is_connected(to) => Err(RequestError::Busy(format!(
             "store {to} has not connected to the leader, store {}: start it first",
             regions.id()
+        ))),
+        None if is_beyond_repair(regions, id) => Err(RequestError::Refused(format!(
+            "the only replica of region {id} is damaged, and cannot be copied"
         ))),
         None => Ok(Plan::Propose(id, new_peer(region, to)?, false)),
         Some(peer) if learner || !peer.learner || !may_vote(regions, id, peer.id) => {

@@ -14,6 +14,7 @@ use proto::txn::Timestamp;
 use super::split::Target;
 use crate::raw::command::Chunk;
 use crate::raw::hold::HoldStep;
+use crate::raw::span::names_all_keys;
 use crate::raw::ticket::Ticket;
 use crate::read_task::ScanProgress;
 
@@ -218,6 +219,11 @@ impl Via {
 }
 
 impl<R> Job<R> {
+    /// Whether one of its commands touches a range of keys.
+    pub(super) fn has_range(&self) -> bool {
+        matches!(&self.work, Work::Commands { chunk, .. } if !chunk.commands.iter().all(names_all_keys))
+    }
+
     /// Whether executing it twice does no harm, so that it is retried if its outcome is unknown.
     pub(super) fn is_repeatable(&self) -> bool {
         let Work::Commands { chunk, .. } = &self.work else { return true };

@@ -114,8 +114,8 @@ impl Maintenance {
     }
 
     /// Records that a region has come, has changed or has left.
-    pub(super) fn region_changed(&mut self, region: RegionId) {
-        self.growth.changed(region);
+    pub(super) fn region_changed(&mut self, regions: &Regions, region: RegionId) {
+        self.growth.changed(region, regions.region(region).map(|it| it.epoch.version));
         self.report(region);
     }
 

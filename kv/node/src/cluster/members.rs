@@ -64,6 +64,13 @@ pub(super) fn check_majority_without(
     )))
 }
 
+/// Whether the data of a led region is damaged, and this store has its only voter. It could not send a learner a snapshot,
+/// and beside another peer it would stop at the damage and wait for a repair, instead of serving what it can read.
+pub(super) fn is_beyond_repair(regions: &Regions, id: RegionId) -> bool {
+    let voters = |region: &Region| region.peers.iter().filter(|it| !it.learner).count();
+    regions.is_data_damaged(id) && regions.region(id).map(voters) == Some(1)
+}
+
 /// Returns the number of entries that a peer lacks, as known to this leader.
 pub(super) fn behind(regions: &Regions, region: RegionId, peer: NodeId) -> u64 {
     let last = regions.status(region).map_or(0, |status| status.last.index.0);

@@ -10,6 +10,7 @@
 //! | a job waits for | in |
 //! |---|---|
 //! | a timestamp that shows that its own were issued | [`timestamps`] |
+//! | its turn among the parts of a request over many regions | [`backlog`] |
 //! | a leader, or the region of a key | [`parking`] |
 //! | the answer of another store | [`questions`] |
 //! | its parts | [`wholes`], [`atomic`], [`pages`], [`tracked`] |
@@ -19,6 +20,7 @@
 //! [`topology`] knows the way to each region. [`route`], [`reads`], [`remote`] and [`steps`] move jobs between these places.
 
 mod atomic;
+mod backlog;
 mod gathers;
 mod groups;
 mod pages;
@@ -47,6 +49,7 @@ use proto::peer::{Region, RegionError, RegionId, StoreId};
 use proto::store::StoreMessage;
 use proto::txn::Timestamp;
 
+use self::backlog::{Backlog, Part};
 use self::gathers::Gathers;
 use self::groups::Groups;
 use self::parking::Parking;
@@ -58,7 +61,7 @@ use self::unsent::UnsentAnswers;
 use self::wholes::{Joined, Wholes};
 use super::directory::Directory;
 use super::heat::Heat;
-use super::job::{Job, Now, Numbers, Origin, Reader, Tracking, Via, Work};
+use super::job::{Job, Now, Numbers, Origin, Reader, Slot, Tracking, Via, Work};
 use super::shards::{Event, Regions};
 use super::stores::Stores;
 use super::{Asks, ClusterOptions, Counts};
@@ -79,6 +82,7 @@ pub(super) struct Router<R> {
     topology: Topology,
     /// Jobs to route.
     queue: VecDeque<Job<R>>,
+    backlog: Backlog<R>,
     /// Readers to route, by region.
     readers: BTreeMap<RegionId, Vec<Reader<R>>>,
     /// The followers that vouch for each store's next request for read indexes, with its number.
@@ -119,6 +123,7 @@ impl<R> Router<R> {
             engine,
             topology: Topology::new(regions, options),
             queue: VecDeque::new(),
+            backlog: Backlog::default(),
             readers: BTreeMap::new(),
             vouches: BTreeMap::new(),
             issued: Issued::default(),
@@ -203,6 +208,7 @@ impl<R> Router<R> {
             self.give_up(job);
         }
         self.groups.take_overdue(now).into_iter().for_each(|members| self.begin_group(members));
+        self.backlog.tick();
         self.expire_questions();
         self.send_unsent();
         self.topology.forget_caught_up(regions);
@@ -216,6 +222,10 @@ impl<R> Router<R> {
     pub(super) fn stop(&mut self) {
         self.is_stopped = true;
         self.stop_questions();
+        while self.backlog.len() > 0 {
+            self.backlog.tick();
+            self.admit_backlog();
+        }
         self.unpark_all();
         let reading = std::mem::take(&mut self.reading).into_values();
         self.queue.extend(reading.chain(self.issued.expire(u64::MAX)));
@@ -229,9 +239,14 @@ impl<R> Router<R> {
 
     /// Queues again everything that is parked.
     pub(super) fn unpark_all(&mut self) {
+        self.unpark_all_but(|_| false);
+    }
+
+    /// Does the same, except for those jobs with unknown regions that satisfy a predicate.
+    fn unpark_all_but(&mut self, stays: impl Fn(&Job<R>) -> bool) {
         let regions: Vec<RegionId> = self.parking.regions().collect();
         regions.into_iter().for_each(|region| self.unpark(region));
-        self.queue.extend(self.parking.take_unlocated());
+        self.queue.extend(self.parking.take_unlocated(stays));
     }
 
     // The scheduler's part.
@@ -270,7 +285,7 @@ impl<R> Router<R> {
 
     pub(super) fn has_ready(&self) -> bool {
         let Output { messages, reads, answers } = &self.out;
-        let is_idle = self.queue.is_empty() && self.readers.is_empty();
+        let is_idle = self.queue.is_empty() && self.readers.is_empty() && !self.backlog.has_next();
         !(is_idle && messages.is_empty() && reads.is_empty() && answers.is_empty())
     }
 
@@ -283,7 +298,8 @@ impl<R> Router<R> {
 
     /// Returns the number of requests, and of parts of requests, that wait in it.
     pub(super) fn len(&self) -> usize {
-        let waiting = self.issued.len() + self.parking.len() + self.questions.len();
+        let waiting =
+            self.issued.len() + self.parking.len() + self.questions.len() + self.backlog.len();
         waiting + self.groups.len() + self.queue.len() + self.readers.len() + self.reading.len()
     }
 
@@ -346,6 +362,20 @@ impl<R> Router<R> {
         self.queue.push_back(job);
     }
 
+    /// Queues as many parts of the backlog as its window has room for.
+    fn admit_backlog(&mut self) {
+        while let Some((slot, part)) = self.backlog.take_next() {
+            match part {
+                Part::Job(job) => self.queue.push_back(*job),
+                // Another of its readers has failed.
+                Part::Reader(..) if self.gathers.job(slot).is_none() => self.backlog.ended(slot),
+                Part::Reader(region, reader) => {
+                    self.readers.entry(region).or_default().push(reader)
+                }
+            }
+        }
+    }
+
     /// Asks all stores for the regions of keys, if there are any.
     fn locate(&mut self, keys: &[Bytes]) {
         if keys.is_empty() {
@@ -405,6 +435,9 @@ impl<R> Router<R> {
 
     /// Delivers the outcome of a job.
     fn finish(&mut self, origin: Origin<R>, outcome: Outcome) {
+        if let Origin::Part { whole, place } = origin {
+            self.backlog.ended(Slot { whole, place });
+        }
         match origin {
             Origin::Client(reply) => self.out.answers.push((reply, outcome)),
             Origin::Store { store, id } => self.answer_store(store, id, vec![outcome]),

@@ -329,3 +329,22 @@ fn a_chunk_does_not_take_a_key_while_it_yields_it() {
     let named: Vec<_> = steps(&mut store, &later).into_iter().map(|(_, keys)| keys).collect();
     assert_eq!(named, [["b-busy"], ["c-free"]], "a take that waits, and a yield");
 }
+
+/// Store 1 answers as a store does: with 64 regions from the key on.
+#[test]
+fn it_learns_thousands_of_regions_without_a_tick() {
+    let name = |id: u64| format!("{id:04}");
+    let mut all: Vec<_> = (1..=2000).map(|id| between(id, (&name(id), &name(id + 1)), 1)).collect();
+    (all[0].0.start, all[1999].0.end) = (Bytes::new(), Bytes::new());
+    let (mut store, mut lookups) = (Store::open(0), 0);
+    store.asks("count", Read::CountRange { cf: Cf::Default, start: Bytes::new(), end: None });
+    let is_lookup = |it: &(u64, StoreMessage)| matches!(it, (1, StoreMessage::Locate { .. }));
+    while let Some(at) = store.messages.iter().position(is_lookup) {
+        let (_, StoreMessage::Locate { keys }) = store.messages.remove(at) else { unreachable!() };
+        let regions = all.iter().skip_while(|it| !it.0.contains(&keys[0])).take(64).cloned();
+        store.hears(1, StoreMessage::Located { regions: regions.collect() });
+        lookups += 1;
+    }
+    assert_eq!(lookups, 2000_u32.div_ceil(64));
+    assert_eq!(store.forwarded().0, 1, "the count has begun");
+}

@@ -31,5 +31,6 @@ mod series;
 mod shards;
 mod trials;
 mod vouching;
+mod wide;
 
 use node_testkit::{cluster, raft_store, solo};

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use engine::Cf;
-use proto::peer::{Epoch, Peer, RegionId, StoreId};
+use proto::peer::{Epoch, Peer, Region, RegionId, StoreId};
 use proto::scheduler::{Action, Step};
 use raft::ReadMode;
 use tinykv_node::{Chunk, Expiry, Report, Write};
@@ -140,4 +140,29 @@ fn keys_that_come_and_go_do_not_make_a_region_due() {
         cluster.tick();
     }
     assert!(cluster.measurements - before <= 6, "{}", cluster.measurements - before);
+}
+
+/// Has the leader of the only region take a step, and waits for the report of its new members.
+fn change_members(cluster: &mut Cluster, action: Action) {
+    let Region { id: region, epoch, .. } = cluster.reports[&RegionId(1)].region;
+    cluster.steps = vec![Step { region, epoch, action }];
+    cluster.until("it is taken", |it| it.reports[&region].region.epoch != epoch);
+}
+
+#[test]
+fn a_move_measures_nothing_and_does_not_wait_for_the_next_heartbeat() {
+    let mut cluster = Cluster::open(1, ReadMode::Quorum, Some(UNLIMITED));
+    cluster.until("it is led", |cluster| cluster.reports.len() == 1);
+    hand_over(&mut cluster, 1, 1);
+    let before = cluster.measurements;
+    change_members(&mut cluster, Action::Remove { peer: Peer::voter(3, 3) });
+    cluster.silent.insert(3);
+    change_members(&mut cluster, Action::AddLearner { peer: Peer::voter(9, 3) });
+    assert_eq!(cluster.reports[&RegionId(1)].pending.len(), 1);
+    cluster.silent.clear();
+    let has_data = |it: &Cluster| it.raft(1).matched(RegionId(1)).iter().all(|it| it.1.0 > 0);
+    cluster.until("the learner has the data", has_data);
+    cluster.tick();
+    assert_eq!(cluster.reports[&RegionId(1)].pending, []);
+    assert_eq!(cluster.measurements, before);
 }

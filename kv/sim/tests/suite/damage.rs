@@ -2,6 +2,8 @@
 
 use std::path::Path;
 
+use node::RequestError;
+use proto::admin::{Membership, Request};
 use raftstore::RegionStatus;
 use tinykv_sim::disk::Disk;
 use tinykv_sim::history::Answer;
@@ -10,7 +12,9 @@ use tinykv_sim::queue::{MILLI, SECOND};
 use tinykv_sim::scenario::Scenario;
 use wal::{Damage, Fs, OpenMode};
 
-use crate::cluster::{Cluster, REGION, found, get, lead, put, write};
+use crate::cluster::{
+    Cluster, REGION, found, four_stores, get, lead, must_be, operate, put, write,
+};
 
 fn status(script: &Cluster<'_>, store: u64) -> RegionStatus {
     script.store(store).regions().unwrap().status(REGION).unwrap()
@@ -368,5 +372,27 @@ fn a_store_alone_answers_an_error_for_damaged_data_and_goes_on() {
         script.call(&[1], &put("k", "new"));
         assert!(append(&mut script, 1, "er").unwrap().is_ok(), "seed {seed}");
         assert_eq!(script.call(&[1], &get("k")), found("newer"), "seed {seed}");
+    }
+}
+
+/// Beside another peer, the store would stop at the damage and wait for a repair that nobody can give.
+#[test]
+fn a_learner_does_not_stop_the_only_replica_from_serving_what_it_can_read() {
+    for seed in 0..4 {
+        let scenario = four_stores(seed);
+        let mut script = with_damaged_data(&scenario, 1);
+        for store in [2, 3] {
+            must_be(&mut script, store, Membership::None);
+        }
+        let add = || Request::AddPeer { region: REGION.0, store: 4, learner: true };
+        assert!(matches!(operate(&mut script, 1, add()), Some(Ok(_))), "seed {seed}");
+        script.until("the snapshot meets the damage", |script| is_damaged(script, 1));
+        script.until("it is alone again", |script| status(script, 1).region.peers.len() == 1);
+        let again = operate(&mut script, 1, add());
+        assert!(matches!(again, Some(Err(RequestError::Refused(_)))), "seed {seed}: {again:?}");
+        let outcome = append(&mut script, 1, ", longer").unwrap();
+        assert!(format!("{outcome:?}").contains("Corrupt"), "seed {seed}: {outcome:?}");
+        script.call(&[1], &put("k", "new"));
+        assert_eq!(script.call(&[1], &get("k")), found("new"), "seed {seed}");
     }
 }

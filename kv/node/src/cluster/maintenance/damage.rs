@@ -10,15 +10,18 @@
 
 use engine::{Cf, Engine, Range, Unreadable};
 use proto::peer::RegionId;
-use raftstore::DataState;
 use raftstore::format::decode_region_key;
+use raftstore::{DataState, PeerChange};
 
 use super::Parts;
-use crate::cluster::members::transfer_away;
+use crate::cluster::members::{is_beyond_repair, may_vote, transfer_away};
 use crate::cluster::room::TRANSFER_TICKS;
-use crate::cluster::shards::Regions;
+use crate::cluster::shards::{Regions, Shards};
 use crate::raw::format::decode_expiry;
 use crate::ready::Notice;
+
+/// Ticks until the removal of a learner is given up.
+const REMOVAL_TICKS: u32 = 100;
 
 /// Handles keys that a check of the engine found unreadable.
 pub(in crate::cluster) fn found_unreadable(regions: &mut Regions, keys: Vec<Unreadable>) {
@@ -81,5 +84,21 @@ fn hand_over<R>(
     region: RegionId,
     turn: usize,
 ) {
-    transfer_away(shards.regions_mut(), router.stores(), (region, turn), &mut out.notices);
+    match is_beyond_repair(shards.regions(), region) {
+        true => remove_empty_learner(shards, region),
+        false => {
+            transfer_away(shards.regions_mut(), router.stores(), (region, turn), &mut out.notices);
+        }
+    }
+}
+
+/// Removes a learner that waits for a snapshot of the damaged data. One that has the data stays, since it may become a voter.
+fn remove_empty_learner<R>(shards: &mut Shards<R>, id: RegionId) {
+    let regions = shards.regions();
+    let Some(region) = regions.region(id) else { return };
+    let empty = region.peers.iter().find(|it| it.learner && !may_vote(regions, id, it.id));
+    let Some(&peer) = empty else { return };
+    let change = PeerChange { epoch: region.epoch, peer, remove: true, ..PeerChange::default() };
+    let tag = shards.next_tag();
+    shards.regions_mut().change_peer(tag, id, change, REMOVAL_TICKS);
 }

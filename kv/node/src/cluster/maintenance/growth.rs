@@ -90,6 +90,8 @@ pub(super) struct Size {
     pub(super) keys: u64,
     /// Whether it was measured since this store leads the region.
     pub(super) is_measured: bool,
+    /// The version of its epoch when it was measured.
+    version: u64,
     /// Bytes written since the scheduler was told.
     pub(super) written: u64,
     /// Writes since its last measurement began.
@@ -157,9 +159,9 @@ impl Growth {
         }
     }
 
-    /// Records that the keys or members of a region have changed.
-    pub(super) fn changed(&mut self, region: RegionId) {
-        if let Some(size) = self.sizes.get_mut(&region) {
+    /// Records that the keys or members of a region have changed. Other members leave its size as it is.
+    pub(super) fn changed(&mut self, region: RegionId, version: Option<u64>) {
+        if let Some(size) = self.sizes.get_mut(&region).filter(|it| Some(it.version) != version) {
             size.is_measured = false;
             self.due.insert(region);
         }
@@ -255,7 +257,8 @@ impl Growth {
         if self.last_stale.take_if(|it| *it == id).is_some() {
             self.stale_not_before = parts.now.ticks + pause_after(bytes);
         }
-        (size.bytes, size.keys, size.is_measured) = (bytes, keys, true);
+        (size.bytes, size.keys, size.is_measured, size.version) =
+            (bytes, keys, true, epoch.version);
         self.credit = self.credit.saturating_sub(bytes.max(REGION_BYTES_MIN));
         if !cuts.is_empty() {
             self.split(parts.shards, id, cuts);

@@ -16,12 +16,15 @@ use proto::peer::{Peer, RegionId, StoreId};
 use proto::scheduler::{
     Action, Heard, Heartbeat, Operation, RegionReport, Request, Response, Step,
 };
+use raft::NodeId;
 use raftstore::PeerChange;
 
 use super::Parts;
 use super::growth::Growth;
 use crate::cluster::heat::Heat;
-use crate::cluster::members::{check_majority_without, led_regions, may_vote, successors};
+use crate::cluster::members::{
+    check_majority_without, is_beyond_repair, led_regions, may_vote, successors,
+};
 use crate::cluster::room::Room;
 use crate::cluster::shards::{Leadership, Regions};
 use crate::raw::measure::RegionLimits;
@@ -55,6 +58,8 @@ pub(super) struct Scheduling {
     generation: u64,
     /// Regions with peers that lack many entries, by the stores of those peers.
     pending: BTreeMap<StoreId, BTreeSet<RegionId>>,
+    /// The learners among those peers. An operator waits for each, so it is reported as soon as it may vote.
+    learners: BTreeSet<(RegionId, NodeId)>,
     hot: Option<Hot>,
 }
 
@@ -92,6 +97,7 @@ impl Scheduling {
             changed: BTreeSet::new(),
             generation: 0,
             pending: BTreeMap::new(),
+            learners: BTreeSet::new(),
             hot: None,
         }
     }
@@ -142,7 +148,15 @@ impl Scheduling {
         let (now, regions) = (parts.now.ticks, parts.shards.regions());
         // In fixed periods: heartbeats for changes must not put off the report that a peer has caught up.
         let is_due = self.last / HEARTBEAT_TICKS < now / HEARTBEAT_TICKS;
-        if self.last == now || !self.is_idle() || !is_due && self.changed.is_empty() {
+        if self.last == now || !self.is_idle() {
+            return;
+        }
+        let is_over = |(id, peer): &(RegionId, NodeId)| {
+            let is_member = regions.region(*id).is_some_and(|it| it.peer(*peer).is_some());
+            !is_member || !regions.is_leader(*id) || may_vote(regions, *id, *peer)
+        };
+        self.changed.extend(self.learners.extract_if(.., is_over).map(|(id, _)| id));
+        if !is_due && self.changed.is_empty() {
             return;
         }
         self.last = now;
@@ -240,6 +254,7 @@ impl Scheduling {
         let pending: Vec<Peer> = status.region.peers.iter().filter(lags).copied().collect();
         for peer in &pending {
             self.pending.entry(peer.store).or_default().insert(id);
+            self.learners.extend(peer.learner.then_some((id, peer.id)));
         }
         let size = growth.take_size(id);
         Some(RegionReport {
@@ -317,7 +332,9 @@ fn take_step<R>(Parts { router, shards, .. }: &mut Parts<'_, R>, growth: &mut Gr
             // On refusal, the scheduler retries the step or cancels it.
             return drop(regions.transfer_leader(id, to.id));
         }
-        Action::AddLearner { peer } if region.peer(peer.id).is_none() => {
+        Action::AddLearner { peer }
+            if region.peer(peer.id).is_none() && !is_beyond_repair(regions, id) =>
+        {
             PeerChange { peer: Peer { learner: true, ..peer }, ..change }
         }
         Action::Promote { peer, instead_of } if may_vote(regions, id, peer.id) => {

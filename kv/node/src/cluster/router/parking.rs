@@ -50,9 +50,13 @@ impl<R> Parking<R> {
         (jobs, readers)
     }
 
-    pub(super) fn take_unlocated(&mut self) -> impl Iterator<Item = Job<R>> {
-        self.len -= self.unlocated.len();
-        self.unlocated.drain(..).map(|(_, job)| job)
+    /// Takes the jobs whose regions were unknown, except those that are to stay.
+    pub(super) fn take_unlocated(
+        &mut self,
+        stays: impl Fn(&Job<R>) -> bool,
+    ) -> impl Iterator<Item = Job<R>> {
+        let taken = self.unlocated.extract_if(.., move |(_, job)| !stays(job));
+        taken.inspect(|_| self.len -= 1).map(|(_, job)| job)
     }
 
     /// Returns the regions for which something is parked.

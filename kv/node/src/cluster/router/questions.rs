@@ -3,7 +3,7 @@
 //! Each forwarded job has a message of its own, so that its answer does not wait for a slower one. The messages of a
 //! round still share a frame. One message asks a store for the read indexes of all regions that are read in a round.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use proto::link::Follower;
 use proto::peer::{RegionId, StoreId};
@@ -20,6 +20,8 @@ pub(super) struct Questions<R> {
     numbers: Numbers,
     forwards: BTreeMap<u64, Forwarded<R>>,
     indexes: BTreeMap<u64, (StoreId, IndexRequest<R>)>,
+    /// The regions of each question, with its number. When a store fails, the leaders of all its regions change.
+    by_region: BTreeSet<(RegionId, u64)>,
     counts: Counts,
     asks: Asks,
 }
@@ -55,6 +57,7 @@ impl<R> Questions<R> {
             numbers: Numbers::new(life),
             forwards: BTreeMap::new(),
             indexes: BTreeMap::new(),
+            by_region: BTreeSet::new(),
             counts: Counts::default(),
             asks: Asks::default(),
         }
@@ -71,6 +74,7 @@ impl<R> Questions<R> {
         let (id, ticks) = (self.numbers.next(), now.ticks_until(forwarded.job.deadline));
         self.counts.forwarded_writes += 1;
         self.asks.total += 1;
+        self.by_region.insert((forwarded.region, id));
         self.forwards.insert(id, forwarded);
         StoreMessage::Forward { id, ticks, operations: vec![operation], relay }
     }
@@ -93,6 +97,7 @@ impl<R> Questions<R> {
         self.counts.forwarded_reads += regions.len() as u64;
         self.asks.total += 1;
         let followers = peers.vouch(to, id, reads.iter().map(|it| it.0)).unwrap_or_default();
+        self.by_region.extend(reads.iter().map(|it| (it.0, id)));
         self.indexes.insert(id, (to, IndexRequest { reads, followers }));
         StoreMessage::ReadIndex { id, ticks, regions }
     }
@@ -100,13 +105,51 @@ impl<R> Questions<R> {
     /// Takes the job of a message to a store.
     pub(super) fn take_forward(&mut self, store: StoreId, id: u64) -> Option<Forwarded<R>> {
         self.forwards.get(&id).filter(|it| it.to == store)?;
-        self.forwards.remove(&id)
+        self.forwards.remove(&id).inspect(|it| _ = self.by_region.remove(&(it.region, id)))
     }
 
     /// Takes the readers of a message to a store.
     pub(super) fn take_indexes(&mut self, store: StoreId, id: u64) -> Option<IndexRequest<R>> {
         self.indexes.get(&id).filter(|(to, _)| *to == store)?;
-        self.indexes.remove(&id).map(|(_, request)| request)
+        let (_, request) = self.indexes.remove(&id)?;
+        request.reads.iter().for_each(|it| _ = self.by_region.remove(&(it.0, id)));
+        Some(request)
+    }
+
+    /// Takes the jobs of a region that satisfy a predicate, and counts their questions as failed.
+    pub(super) fn recall_forwards(
+        &mut self,
+        region: RegionId,
+        test: impl Fn(&Forwarded<R>) -> bool,
+    ) -> Vec<Forwarded<R>> {
+        let mut taken = Vec::new();
+        for id in self.numbers_of(region) {
+            if let Some(to) = self.forwards.get(&id).filter(|it| test(it)).map(|it| it.to) {
+                taken.extend(self.take_forward(to, id));
+                self.asks.failed += 1;
+            }
+        }
+        taken
+    }
+
+    /// Takes the readers of a region for which another store than its leader is asked. A question that has no reader left
+    /// counts as failed.
+    pub(super) fn recall_readers(&mut self, region: RegionId, leader: StoreId) -> Vec<Reader<R>> {
+        let mut taken = Vec::new();
+        for id in self.numbers_of(region) {
+            let asked = self.indexes.get_mut(&id).filter(|(to, _)| *to != leader);
+            let Some(&mut (to, IndexRequest { ref mut reads, .. })) = asked else { continue };
+            reads.iter_mut().filter(|it| it.0 == region).for_each(|it| taken.append(&mut it.1));
+            if reads.iter().all(|(_, readers)| readers.is_empty()) {
+                self.take_indexes(to, id);
+                self.asks.failed += 1;
+            }
+        }
+        taken
+    }
+
+    fn numbers_of(&self, region: RegionId) -> Vec<u64> {
+        self.by_region.range((region, 0)..=(region, u64::MAX)).map(|it| it.1).collect()
     }
 
     /// Takes the jobs that satisfy a predicate, and counts their questions as failed.
@@ -114,7 +157,9 @@ impl<R> Questions<R> {
         &mut self,
         test: impl Fn(&Forwarded<R>) -> bool,
     ) -> Vec<Forwarded<R>> {
-        let taken: Vec<_> = self.forwards.extract_if(.., |_, it| test(it)).map(|it| it.1).collect();
+        let taken = self.forwards.extract_if(.., |_, it| test(it));
+        let taken = taken.inspect(|(id, it)| _ = self.by_region.remove(&(it.region, *id)));
+        let taken: Vec<_> = taken.map(|it| it.1).collect();
         self.asks.failed += taken.len() as u64;
         taken
     }
@@ -126,13 +171,16 @@ impl<R> Questions<R> {
         test: impl Fn(StoreId, RegionId, &Reader<R>) -> bool,
     ) -> Vec<(StoreId, RegionId, Reader<R>)> {
         let mut taken = Vec::new();
-        self.indexes.retain(|_, (to, IndexRequest { reads, .. })| {
+        self.indexes.retain(|id, (to, IndexRequest { reads, .. })| {
             for (region, readers) in reads.iter_mut() {
                 let chosen = readers.extract_if(.., |reader| test(*to, *region, reader));
                 taken.extend(chosen.map(|reader| (*to, *region, reader)));
             }
             let is_awaited = reads.iter().any(|(_, readers)| !readers.is_empty());
-            self.asks.failed += u64::from(!is_awaited);
+            if !is_awaited {
+                self.asks.failed += 1;
+                reads.iter().for_each(|it| _ = self.by_region.remove(&(it.0, *id)));
+            }
             is_awaited
         });
         taken

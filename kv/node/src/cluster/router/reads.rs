@@ -16,6 +16,7 @@ use proto::peer::{Region, RegionError, RegionId, StoreId};
 use proto::store::{ReadIndex, StoreMessage};
 use proto::txn::Timestamp;
 
+use super::backlog::{Part, WINDOW};
 use super::gathers::{Gather, Gathered};
 use super::questions::ByRegion;
 use super::route::{not_leader, serves_reads};
@@ -51,9 +52,14 @@ impl<R> Router<R> {
     pub(super) fn begin_gather(&mut self, gather: Gather<R>, regions: Vec<(RegionId, u64)>) {
         let (whole, deadline) = (self.numbers.next(), gather.job.deadline);
         self.gathers.await_views(whole, gather, regions.len());
+        let is_wide = regions.len() > WINDOW;
         for (place, (region, version)) in regions.into_iter().enumerate() {
-            let (of, read_ts) = (ReaderOf::Part(Slot { whole, place }), Timestamp::default());
-            self.readers.entry(region).or_default().push(Reader { of, version, read_ts, deadline });
+            let (slot, read_ts) = (Slot { whole, place }, Timestamp::default());
+            let reader = Reader { of: ReaderOf::Part(slot), version, read_ts, deadline };
+            match is_wide {
+                true => self.backlog.push(slot, Part::Reader(region, reader)),
+                false => self.readers.entry(region).or_default().push(reader),
+            }
         }
     }
 
@@ -211,7 +217,10 @@ impl<R> Router<R> {
     fn end_reader(&mut self, reader: Reader<R>) -> Option<Job<R>> {
         match reader.of {
             ReaderOf::Commands(job, _) => Some(*job),
-            ReaderOf::Part(slot) => self.gathers.take(slot),
+            ReaderOf::Part(slot) => {
+                self.backlog.ended(slot);
+                self.gathers.take(slot)
+            }
             ReaderOf::Index(slot) => {
                 self.out.messages.extend(self.gathers.set_index(slot, None));
                 None
@@ -236,6 +245,7 @@ impl<R> Router<R> {
                 );
             }
             ReaderOf::Part(slot) => {
+                self.backlog.ended(slot);
                 if let Some((gather, views)) = self.gathers.set_view(slot, view) {
                     self.hand_out_gathered(gather, views);
                 }

@@ -58,9 +58,16 @@ impl<R> Router<R> {
                 }
             }
             StoreMessage::Located { regions } => {
-                if self.topology.located(shards.regions(), from, regions) {
+                let last = regions.iter().map(|(region, _)| &region.start).max().cloned();
+                let is_news = self.topology.located(shards.regions(), from, regions);
+                let gap = last.and_then(|start| self.topology.gap_behind(&start));
+                let goes_on = gap.is_some();
+                let locate = gap.map(|key| (from, StoreMessage::Locate { keys: vec![key] }));
+                self.out.messages.extend(locate);
+                if is_news {
                     mark!("a store learns where keys live");
-                    self.unpark_all();
+                    // A range would be divided from its beginning again for each answer.
+                    self.unpark_all_but(|job| goes_on && job.has_range());
                 }
             }
             // It is of another kind of cluster.
@@ -311,17 +318,15 @@ impl<R> Router<R> {
     /// unless that store has been silent for so long that it is taken for lost. A relay has no reason to speak
     /// meanwhile, and will find the new leader.
     pub(super) fn recall(&mut self, region: RegionId, leader: StoreId) {
-        for (_, _, reader) in
-            self.questions.abandon_readers(|to, id, _| id == region && to != leader)
-        {
+        for reader in self.questions.recall_readers(region, leader) {
             mark!("a read is asked of the new leader");
             self.readers.entry(region).or_default().push(reader);
         }
         let is_recalled = |it: &Forwarded<R>| {
             let is_lost = || !it.is_relayed && self.topology.is_silent(it.to, self.now.ticks);
-            it.region == region && it.to != leader && (it.job.is_repeatable() || is_lost())
+            it.to != leader && (it.job.is_repeatable() || is_lost())
         };
-        for forwarded in self.questions.abandon_forwards(is_recalled) {
+        for forwarded in self.questions.recall_forwards(region, is_recalled) {
             self.forward_lost(forwarded);
         }
     }

@@ -53,6 +53,7 @@ impl<R> Router<R> {
             return self.stop();
         }
         self.unpark_won(shards.regions());
+        self.admit_backlog();
         let mut pass = Pass { shards, admission };
         for _ in 0..ROUTED_MAX {
             let Some(job) = self.queue.pop_front() else { break };
@@ -233,7 +234,7 @@ impl<R> Router<R> {
             return self.read_page(whole, caller, Box::new(PageRead::new(walk, parts)));
         }
         let parts =
-            self.enqueue_parts(whole, &caller, chunks.into_iter().map(|(_, it)| Work::from(it)));
+            self.enqueue_in_turn(whole, &caller, chunks.into_iter().map(|(_, it)| Work::from(it)));
         self.wholes
             .add(whole, Whole::Split { origin: caller.origin, split: Box::new(split), parts });
     }

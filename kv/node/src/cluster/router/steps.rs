@@ -10,12 +10,13 @@ use proto::peer::RegionId;
 
 use super::Router;
 use super::atomic::{AtomicChunk, Next};
+use super::backlog::{Part, WINDOW};
 use super::groups::{Member, first_of, regions_of};
 use super::pages::PageRead;
 use super::places::Places;
 use super::tracked::{Sequel, TrackedWrite};
 use super::wholes::{Caller, Whole};
-use crate::cluster::job::{Job, Origin, Tracking, Via, Work};
+use crate::cluster::job::{Job, Origin, Slot, Tracking, Via, Work};
 use crate::raw::command::Chunk;
 use crate::raw::format::encode_key;
 use crate::raw::hold::{Hold, HoldAction, HoldId, HoldStep, Key};
@@ -90,7 +91,7 @@ impl<R> Router<R> {
     }
 
     /// Makes a job of each part of a request. Returns the places for their outcomes.
-    pub(super) fn enqueue_parts(
+    fn enqueue_parts(
         &mut self,
         whole: u64,
         caller: &Caller<R>,
@@ -103,9 +104,27 @@ impl<R> Router<R> {
         places
     }
 
+    /// Does the same for a request that holds no keys meanwhile, so that many parts can wait in the backlog.
+    pub(super) fn enqueue_in_turn(
+        &mut self,
+        whole: u64,
+        caller: &Caller<R>,
+        parts: impl ExactSizeIterator<Item = Work>,
+    ) -> Places<Outcome> {
+        if parts.len() <= WINDOW {
+            return self.enqueue_parts(whole, caller, parts);
+        }
+        let places = Places::new(parts.len());
+        for (place, work) in parts.enumerate() {
+            let job = self.job(work, Origin::Part { whole, place }, caller.via, caller.deadline);
+            self.backlog.push(Slot { whole, place }, Part::Job(Box::new(job)));
+        }
+        places
+    }
+
     /// Begins the next round of a page's reads.
     pub(super) fn read_page(&mut self, whole: u64, caller: Caller<R>, page: Box<PageRead>) {
-        let parts = self.enqueue_parts(whole, &caller, page.reads().into_iter().map(Work::from));
+        let parts = self.enqueue_in_turn(whole, &caller, page.reads().into_iter().map(Work::from));
         self.wholes.add(whole, Whole::Page { caller, page, parts });
     }
 

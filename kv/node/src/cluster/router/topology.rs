@@ -2,12 +2,12 @@
 //!
 //! A store learns of regions on other stores by `Locate` and `Located`. A request asks for the first key that it cannot
 //! place. Beside that, a store fills the gaps of its directory in the background, so that it can tell whether it is ready,
-//! and so that a request over many regions seldom waits.
+//! and so that a request over many regions seldom waits. A store that has answered is asked at once for the gap behind its answer.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use engine::Direction;
+use engine::{Direction, Range};
 use mark::mark;
 use proto::peer::{Peer, Region, RegionError, RegionId, StoreId};
 use proto::region::RegionLeader;
@@ -335,6 +335,15 @@ impl Topology {
         let keys: Vec<Bytes> = keys.take(LOCATE_MAX).collect();
         self.found_whole = state.filter(|_| keys.is_empty());
         keys
+    }
+
+    /// Returns the first key of a gap that follows the region of a key closely. It is greater than the key, so a series of
+    /// lookups ends.
+    pub(super) fn gap_behind(&self, key: &Bytes) -> Option<Bytes> {
+        let rest = Range { start: key.clone(), end: None };
+        let known = self.directory.cover(&rest, Direction::Forward, LOCATE_MAX);
+        let end = &known.last().filter(|_| known.len() < LOCATE_MAX)?.end;
+        (!end.is_empty()).then(|| end.clone())
     }
 
     /// Returns the known regions of the keys with their leaders, and after them this store's regions behind the first
