@@ -8,7 +8,7 @@ use proto::txn::{
 };
 
 use super::lease::HeldLease;
-use super::locks::{KeepAlive, LOCK_TTL_MS, Patience, STEP_KEYS};
+use super::locks::{KeepAlive, LOCK_TTL_MS, Patience, STEP_KEYS, validating};
 use super::reads::ReadSet;
 use super::requests::{Transactions, failed, unexpected};
 use super::{CommitProtocol, Lease, Transaction};
@@ -77,8 +77,10 @@ impl Transaction {
             primary,
             start_ts,
             for_update_ts: self.for_update_ts,
-            // Asks readers to wait for the validation: see `Patience::of_reader`.
-            min_commit_ts: if reads.is_some() { start_ts.next() } else { Timestamp::default() },
+            min_commit_ts: match reads {
+                Some(_) => validating(start_ts, self.for_update_ts),
+                None => Timestamp::default(),
+            },
             // A region that would choose a later timestamp falls back to two phases.
             max_commit_ts: lease.as_ref().map(|it| it.expiry),
             ..Prewrite::default()

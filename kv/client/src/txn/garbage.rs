@@ -141,7 +141,8 @@ impl Transactions {
             let rest = locks.first().map(|it| it.key.clone()).or(next);
             // The limit is for the wait at one lock, however many there are.
             if std::mem::replace(&mut start, rest) != start {
-                patience = if has_waited { Patience::exhausted() } else { Patience::new(None) };
+                patience =
+                    if has_waited { Patience::exhausted(max_ts) } else { Patience::new(None) };
             }
             let locks: Vec<KeyError> = locks.into_iter().map(KeyError::Locked).collect();
             if locks.is_empty() {
@@ -149,7 +150,7 @@ impl Transactions {
             }
             match self.resolve(locks, &mut patience).await {
                 Err(Error::LockTimeout { .. }) if !has_waited => {
-                    (has_waited, patience) = (true, Patience::exhausted());
+                    (has_waited, patience) = (true, Patience::exhausted(max_ts));
                 }
                 resolved => resolved?,
             }

@@ -38,6 +38,12 @@ pub(super) const STEP_KEYS: usize = 1024;
 /// Minimum number of locks for resolving them in batches per transaction.
 const MANY_LOCKS: usize = 16;
 
+/// Returns the `min_commit_ts` by which readers know a commit that validates its reads: the second least that is possible, since
+/// TiKV's clients choose the least. A lock that has it by chance costs a reader only a wait.
+pub(super) fn validating(start_ts: Timestamp, for_update_ts: Timestamp) -> Timestamp {
+    start_ts.max(for_update_ts).next().next()
+}
+
 /// State of a transaction, as its primary key shows it.
 enum Fate {
     Committed(Timestamp),
@@ -70,8 +76,8 @@ pub(super) struct Patience {
     limit: Option<Duration>,
     /// See [`Patience::of_reader`].
     lets_validate: bool,
-    /// Whether it treats every lock as expired.
-    is_exhausted: bool,
+    /// Locks of transactions from before this timestamp count as expired.
+    expires_before: Timestamp,
 }
 
 impl Patience {
@@ -85,23 +91,21 @@ impl Patience {
     }
 
     /// Creates the backoff of a plain read, which at first waits for a commit that validates its reads. Pushing that commit
-    /// would make it validate again at a later timestamp, so a stream of readers would starve it. Its locks have the least
-    /// `min_commit_ts` possible.
+    /// would make it validate again at a later timestamp, so a stream of readers would starve it.
     pub(super) fn of_reader() -> Patience {
         Patience { lets_validate: true, ..Patience::default() }
     }
 
-    /// Creates the backoff of one who rolls back even the transactions that are alive.
-    pub(super) fn exhausted() -> Patience {
-        Patience { is_exhausted: true, ..Patience::default() }
+    /// Creates the backoff of one who rolls back the transactions from before a timestamp, even if they are alive.
+    pub(super) fn exhausted(expires_before: Timestamp) -> Patience {
+        Patience { expires_before, ..Patience::default() }
     }
 
-    /// Returns the timestamp past which a read at `read_ts` pushes the commit of a lock; zero if it waits instead.
-    fn push_past(&self, lock: &LockInfo, read_ts: Timestamp, now: Timestamp) -> Timestamp {
-        let is_validating = lock.min_commit_ts == lock.start_ts.max(lock.for_update_ts).next();
+    /// Whether a read at `read_ts` has the transaction of a lock commit later, instead of waiting for it.
+    fn may_push(&self, lock: &LockInfo, read_ts: Timestamp, now: Timestamp) -> bool {
+        let is_validating = lock.min_commit_ts == validating(lock.start_ts, lock.for_update_ts);
         let is_early = self.since.is_none_or(|since| since.ms_until(now) < VALIDATION_MS);
-        let waits = self.lets_validate && is_validating && is_early && read_ts != ReadPoint::LATEST;
-        if waits { Timestamp::default() } else { read_ts }
+        !(self.lets_validate && is_validating && is_early) || read_ts == ReadPoint::LATEST
     }
 
     /// Limits the wait. Locks that are met first are resolved in any case: their transactions may have ended.
@@ -198,8 +202,10 @@ impl Transactions {
             let (lock, keys) = (&same[0], same.iter().map(|it| it.key.clone()).collect());
             let (key, start_ts) = (lock.key.clone(), lock.start_ts);
             let expires_ms = lock.ttl_ms.saturating_sub(start_ts.ms_until(now));
-            let current_ts = if patience.is_exhausted { ReadPoint::LATEST } else { now };
-            match self.fate(lock, patience.push_past(lock, point.ts, now), current_ts).await? {
+            let current_ts =
+                if start_ts < patience.expires_before { ReadPoint::LATEST } else { now };
+            let may_push = patience.may_push(lock, point.ts, now);
+            match self.fate(lock, (point.ts, may_push), current_ts).await? {
                 Fate::Committed(commit_ts) => {
                     let is_seen = commit_ts <= point.ts;
                     if is_seen { &mut point.committed } else { &mut point.ignored }.push(start_ts);
@@ -263,13 +269,13 @@ impl Transactions {
     async fn fate(
         &self,
         lock: &LockInfo,
-        caller_ts: Timestamp,
+        (read_ts, may_push): (Timestamp, bool),
         current_ts: Timestamp,
     ) -> Result<Fate> {
         let question = CheckTxnStatus {
             primary: lock.primary.clone(),
             start_ts: lock.start_ts,
-            caller_ts,
+            caller_ts: if may_push { read_ts } else { Timestamp::default() },
             current_ts,
             rollback_if_absent: lock.is_expired(current_ts),
             ..CheckTxnStatus::default()
@@ -293,6 +299,12 @@ impl Transactions {
             }
             Response::Status { status: TxnStatus::RolledBack, .. } => Ok(Fate::RolledBack),
             Response::Status { action: StatusAction::MinCommitTsPushed, .. } => Ok(Fate::Later),
+            // Another read has pushed it already.
+            Response::Status { status: TxnStatus::Locked { lock, .. }, .. }
+                if !may_push && lock.min_commit_ts > read_ts =>
+            {
+                Ok(Fate::Later)
+            }
             Response::Status { .. } => Ok(Fate::Alive),
             // The request that locks its primary may still be in flight.
             Response::Failed(errors) if matches!(errors[..], [KeyError::TxnNotFound { .. }]) => {

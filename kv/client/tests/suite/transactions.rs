@@ -208,6 +208,17 @@ async fn collection_rolls_back_a_live_transaction_from_before_the_safe_point() {
     assert_eq!(txns.snapshot(txns.timestamp().await.unwrap()).get("p").await.unwrap(), None);
 }
 
+/// Its locks have the least `min_commit_ts`.
+#[tokio::test(start_paused = true)]
+async fn a_reader_does_not_wait_for_the_commit_of_a_tikv_client() {
+    let (txns, process) = Stores::new().client(None);
+    let prewrite = prewrite_of(&["b", "p"], txns.timestamp().await.unwrap(), false);
+    process.send(proto::Request::TxnWrite(prewrite.into())).await.unwrap();
+    let begun = tokio::time::Instant::now();
+    assert_eq!(txns.snapshot(txns.timestamp().await.unwrap()).get("b").await.unwrap(), None);
+    assert!(begun.elapsed().as_millis() < 500, "{:?} of virtual time", begun.elapsed());
+}
+
 fn lock_of(key: &'static str, primary: &'static str, start_ts: Timestamp) -> PessimisticLock {
     let (keys, primary, for_update_ts) = (vec![key.into()], primary.into(), start_ts);
     PessimisticLock { keys, primary, start_ts, ttl_ms: 3000, for_update_ts, ..Default::default() }
