@@ -348,3 +348,13 @@ fn it_learns_thousands_of_regions_without_a_tick() {
     assert_eq!(lookups, 2000_u32.div_ceil(64));
     assert_eq!(store.forwarded().0, 1, "the count has begun");
 }
+
+/// Store 2 has not heard of a split. Asked again for the other half, it would answer the same.
+#[test]
+fn a_stale_answer_is_not_asked_for_again() {
+    let mut store = Store::open(0);
+    store.hears(1, StoreMessage::Located { regions: vec![between(1, ("a", "m"), 2)] });
+    store.messages.clear();
+    store.hears(2, StoreMessage::Located { regions: vec![between(1, ("a", "z"), 1)] });
+    assert_eq!(store.messages, [(2, StoreMessage::Locate { keys: vec![encode_key(b"z")] })]);
+}

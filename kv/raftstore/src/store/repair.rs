@@ -18,7 +18,7 @@ use std::collections::BTreeSet;
 
 use mark::mark;
 use proto::peer::RegionId;
-use raft::{Body, Index, Message, NodeId};
+use raft::{Body, Index, Message, NodeId, ProgressState};
 
 use super::Store;
 use crate::format::SnapshotMeta;
@@ -78,6 +78,19 @@ impl<M: StateMachine> Store<M> {
     #[must_use]
     pub fn is_data_damaged(&self, region: RegionId) -> bool {
         self.peers.get(&region).is_some_and(|peer| peer.repair.is_some())
+    }
+
+    /// Whether a peer of a led region is known to lack entries that the log no longer has. One that has not answered yet may
+    /// have them all.
+    #[must_use]
+    pub fn needs_snapshot(&self, region: RegionId, of: NodeId) -> bool {
+        let Some(peer) = self.peers.get(&region) else { return false };
+        let truncated = peer.node.storage().truncated.index;
+        peer.node
+            .progress()
+            .iter()
+            .filter(|it| it.id == of)
+            .any(|it| it.next <= truncated || matches!(it.state, ProgressState::Snapshot(_)))
     }
 
     /// Returns the regions with damaged data that wait for a repair, by id. They do not hibernate, so few are visited.

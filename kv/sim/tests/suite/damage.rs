@@ -396,3 +396,23 @@ fn a_learner_does_not_stop_the_only_replica_from_serving_what_it_can_read() {
         assert_eq!(script.call(&[1], &get("k")), found("new"), "seed {seed}");
     }
 }
+
+/// After an election, the leader knows nothing of a learner until it answers.
+#[test]
+fn a_silent_learner_keeps_the_only_sound_copy() {
+    let scenario = four_stores(0);
+    let mut script = with_damaged_data(&scenario, 2);
+    must_be(&mut script, 4, Membership::Learner);
+    script.until("it has the data", |script| holds(script, 4, "value in a segment"));
+    operate(&mut script, 1, Request::TransferLeader { region: REGION.0, store: 2 });
+    for store in [1, 3] {
+        must_be(&mut script, store, Membership::None);
+    }
+    script.stop(4);
+    script.stop(2);
+    script.start(2);
+    script.with(2, |program| program.scrub());
+    script.pass(5 * SECOND);
+    assert!(is_damaged(&script, 2) && script.leaders().contains(&2));
+    assert_eq!(status(&script, 2).region.peers.len(), 2);
+}

@@ -14,7 +14,7 @@ use raftstore::format::decode_region_key;
 use raftstore::{DataState, PeerChange};
 
 use super::Parts;
-use crate::cluster::members::{is_beyond_repair, may_vote, transfer_away};
+use crate::cluster::members::{is_beyond_repair, transfer_away};
 use crate::cluster::room::TRANSFER_TICKS;
 use crate::cluster::shards::{Regions, Shards};
 use crate::raw::format::decode_expiry;
@@ -92,11 +92,11 @@ fn hand_over<R>(
     }
 }
 
-/// Removes a learner that waits for a snapshot of the damaged data. One that has the data stays, since it may become a voter.
+/// Removes a learner that waits for a snapshot of the damaged data. One that may have the data stays, since it may become a voter.
 fn remove_empty_learner<R>(shards: &mut Shards<R>, id: RegionId) {
     let regions = shards.regions();
     let Some(region) = regions.region(id) else { return };
-    let empty = region.peers.iter().find(|it| it.learner && !may_vote(regions, id, it.id));
+    let empty = region.peers.iter().find(|it| it.learner && regions.needs_snapshot(id, it.id));
     let Some(&peer) = empty else { return };
     let change = PeerChange { epoch: region.epoch, peer, remove: true, ..PeerChange::default() };
     let tag = shards.next_tag();

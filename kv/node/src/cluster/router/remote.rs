@@ -58,9 +58,10 @@ impl<R> Router<R> {
                 }
             }
             StoreMessage::Located { regions } => {
-                let last = regions.iter().map(|(region, _)| &region.start).max().cloned();
+                let last = regions.iter().map(|it| &it.0).max_by_key(|it| &it.start);
+                let end = last.map(|it| it.end.clone()).filter(|end| !end.is_empty());
                 let is_news = self.topology.located(shards.regions(), from, regions);
-                let gap = last.and_then(|start| self.topology.gap_behind(&start));
+                let gap = end.and_then(|end| self.topology.gap_from(end));
                 let goes_on = gap.is_some();
                 let locate = gap.map(|key| (from, StoreMessage::Locate { keys: vec![key] }));
                 self.out.messages.extend(locate);

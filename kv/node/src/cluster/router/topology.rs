@@ -337,13 +337,13 @@ impl Topology {
         keys
     }
 
-    /// Returns the first key of a gap that follows the region of a key closely. It is greater than the key, so a series of
-    /// lookups ends.
-    pub(super) fn gap_behind(&self, key: &Bytes) -> Option<Bytes> {
-        let rest = Range { start: key.clone(), end: None };
+    /// Returns the first unknown key from the end of an answer on, if it is near. It is greater than the key that was asked
+    /// for, so a series of lookups ends.
+    pub(super) fn gap_from(&self, start: Bytes) -> Option<Bytes> {
+        let rest = Range { start, end: None };
         let known = self.directory.cover(&rest, Direction::Forward, LOCATE_MAX);
-        let end = &known.last().filter(|_| known.len() < LOCATE_MAX)?.end;
-        (!end.is_empty()).then(|| end.clone())
+        let gap = known.last().map_or(&rest.start, |last| &last.end);
+        (known.len() < LOCATE_MAX && !gap.is_empty()).then(|| gap.clone())
     }
 
     /// Returns the known regions of the keys with their leaders, and after them this store's regions behind the first
