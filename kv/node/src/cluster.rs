@@ -12,6 +12,7 @@
 //! | [`shards`] | the regions: raft groups, proposals, read indexes, deferred locks, queues of locks, watches | routes |
 //! | [`maintenance`] | policies that run on timers | holds a request |
 //! | [`admin`] | the admin API and backups | |
+//! | [`handover`] | the leaderships that a stopping store has still to transfer | |
 //!
 //! Each has private state. A request is a [`job`] that moves between them. `Raft` only passes inputs to the parts, and
 //! their events to each other.
@@ -25,6 +26,7 @@ mod admin;
 mod announcer;
 mod backup;
 mod directory;
+mod handover;
 mod heat;
 mod job;
 mod maintenance;
@@ -52,9 +54,9 @@ use raftstore::{Alarm, Answer, Done, Metrics, RegionStatus, Store};
 
 use self::admin::Admin;
 use self::announcer::Announcer;
+use self::handover::Handover;
 use self::job::{Job, Now, Work};
 use self::maintenance::{Maintenance, Parts, damage};
-use self::members::{led_regions, transfer_away};
 use self::router::{Admission, Router};
 use self::shards::Shards;
 use crate::raw::command::{Chunk, Command};
@@ -108,6 +110,7 @@ pub struct Raft<R> {
     maintenance: Maintenance,
     admin: Admin<R>,
     announcer: Announcer,
+    handover: Handover,
     /// See [`ClusterOptions::life`].
     life: u32,
     has_scheduler: bool,
@@ -171,6 +174,7 @@ impl<R> Raft<R> {
         let mut out = Ready::default();
         Raft {
             announcer: Announcer::new(&store, &mut out.notices),
+            handover: Handover::default(),
             router: Router::new(&store, Arc::clone(&engine), &options),
             shards: Shards::new(store, Arc::clone(&engine), options.life),
             maintenance: Maintenance::new(&engine, &options),
@@ -311,6 +315,7 @@ impl<R> Raft<R> {
         self.shards.tick(is_paused);
         self.router.tick(self.shards.regions_mut());
         self.maintain(Maintenance::tick);
+        self.start_transfers(handover::EACH_TICK);
     }
 
     pub(crate) fn report(&mut self, report: Report<R>) {
@@ -366,12 +371,15 @@ impl<R> Raft<R> {
         }
     }
 
-    /// Transfers leadership of all regions that this store leads, to connected voters in turn.
-    /// Returns the number of transfers that were started.
+    /// See [`Node::hand_over`](crate::Node::hand_over).
     pub(crate) fn hand_over(&mut self) -> usize {
-        let (regions, stores) = (self.shards.regions_mut(), self.router.stores());
-        let led = led_regions(regions).into_iter().zip(0..);
-        led.filter(|turn| transfer_away(regions, stores, *turn, &mut self.out.notices)).count()
+        self.handover = Handover::of(self.shards.regions());
+        self.start_transfers(handover::FIRST)
+    }
+
+    fn start_transfers(&mut self, count: usize) -> usize {
+        let parts = (self.shards.regions_mut(), self.router.stores());
+        self.handover.start(count, parts, &mut self.out.notices)
     }
 
     /// Stops the store: completes all jobs with an error, and transfers leadership. Messages are
@@ -381,7 +389,8 @@ impl<R> Raft<R> {
             return;
         }
         mark!("a store of a cluster stops");
-        self.hand_over();
+        self.handover = Handover::of(self.shards.regions());
+        self.start_transfers(usize::MAX);
         self.halted = Some(reason.clone());
         self.out.stop = Some(reason);
         self.admin.give_up(&RequestError::lost(), &mut self.out);
@@ -456,9 +465,9 @@ impl<R> Raft<R> {
         for region in ready.leader_changes {
             self.maintenance.leader_changed(self.shards.regions(), region);
             if self.router.leader_changed(self.shards.regions(), region) {
-                self.out
-                    .notices
-                    .push(Notice::Leader(region, self.router.directory().leading_store(region)));
+                let leader = self.router.directory().leading_store(region);
+                self.out.notices.push(Notice::Leader(region, leader));
+                self.start_transfers(leader.is_some().into());
             }
         }
         for (region, state) in ready.damage {

@@ -218,7 +218,7 @@ impl<R> Node<R> {
     }
 
     /// Transfers leadership of the regions that this store leads. Returns the number of transfers
-    /// that were started.
+    /// that were started at once. With more than a few hundred, the others follow as those end.
     pub fn hand_over(&mut self) -> usize {
         match self {
             Node::Solo(_) | Node::Dynamo(_) => 0,

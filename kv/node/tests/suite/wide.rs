@@ -1,10 +1,10 @@
-//! Requests over all regions take them a few hundred at a time, so that other requests pass.
+//! Work on all regions takes them a few hundred at a time, so that other requests pass.
 
 use bytes::Bytes;
 use engine::Cf;
 use proto::outcome::RequestError;
 use proto::peer::StoreId;
-use raft::ReadMode;
+use raft::{NodeId, ReadMode};
 use tinykv_node::{Chunk, Op, Read, Report, Request, Response};
 
 use crate::cluster::{Cluster, DEADLINE_TICKS};
@@ -67,4 +67,19 @@ fn a_store_that_stops_answers_a_request_whose_parts_still_wait() {
         cluster.drain(1);
         assert_eq!(cluster.answers[&CALL], Err(RequestError::Stopped));
     }
+}
+
+#[test]
+fn leaderships_are_handed_over_a_few_hundred_at_a_time_without_a_tick() {
+    let mut cluster = Cluster::hibernating(REGIONS, ReadMode::Quorum);
+    for store in [2, 3] {
+        for region in cluster.raft(store).led_regions().collect::<Vec<_>>() {
+            cluster.raft_mut(store).transfer_leader(region, NodeId(1)).unwrap();
+        }
+    }
+    cluster.settle();
+    assert_eq!(cluster.raft(1).metrics().leaders, REGIONS);
+    assert_eq!(cluster.node(1).hand_over(), 512);
+    cluster.settle();
+    assert_eq!([1, 2, 3].map(|store| cluster.raft(store).metrics().leaders), [0, 300, 300]);
 }

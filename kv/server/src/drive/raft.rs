@@ -24,7 +24,7 @@ use std::io;
 use std::net::{SocketAddr, TcpListener};
 use std::sync::Arc;
 use std::thread::{self, JoinHandle};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use engine::Engine;
 use net::transport::Peers;
@@ -59,7 +59,10 @@ use round::{Parts, RaftThread};
 const SNAPSHOT_BYTES_PER_SECOND: u64 = 100 << 20;
 
 /// Maximum time for which a stopping store transfers leadership.
-const HAND_OVER_MAX: Duration = Duration::from_secs(2);
+const HAND_OVER_MAX: Duration = Duration::from_secs(8);
+
+/// Time after which it gives up if no transfer succeeds.
+const HAND_OVER_STALL: Duration = Duration::from_secs(2);
 
 /// The running threads of a store of a cluster.
 pub(crate) struct Cluster {
@@ -251,12 +254,15 @@ impl Cluster {
         let Ok(runtime) = Builder::new_current_thread().enable_all().build() else { return };
         let hand_over = async {
             let mut look = tokio::time::interval(Duration::from_millis(10));
-            let mut is_asked = false;
+            let (mut is_asked, mut fewest) = (false, (u64::MAX, Instant::now()));
             loop {
                 look.tick().await;
-                match self.inspect(Detail::Summary).await {
-                    Some(inspection) if inspection.status.raft.leaders > 0 => {}
-                    _ => return,
+                let inspection = self.inspect(Detail::Summary).await;
+                match inspection.map_or(0, |it| it.status.raft.leaders) {
+                    0 => return,
+                    leaders if leaders < fewest.0 => fewest = (leaders, Instant::now()),
+                    _ if fewest.1.elapsed() >= HAND_OVER_STALL => return,
+                    _ => {}
                 }
                 if !std::mem::replace(&mut is_asked, true) {
                     let (answer, asked) = oneshot::channel();
