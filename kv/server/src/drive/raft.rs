@@ -253,10 +253,8 @@ impl Cluster {
     pub(crate) fn hand_over(&self) {
         let Ok(runtime) = Builder::new_current_thread().enable_all().build() else { return };
         let hand_over = async {
-            let mut look = tokio::time::interval(Duration::from_millis(10));
             let (mut is_asked, mut fewest) = (false, (u64::MAX, Instant::now()));
             loop {
-                look.tick().await;
                 let inspection = self.inspect(Detail::Summary).await;
                 match inspection.map_or(0, |it| it.status.raft.leaders) {
                     0 => return,
@@ -273,6 +271,8 @@ impl Cluster {
                         return;
                     }
                 }
+                // A summary visits every region once a leader has changed, and the transfers wait meanwhile.
+                tokio::time::sleep(Duration::from_millis(10 + fewest.0 / 100)).await;
             }
         };
         // After the timeout the other stores elect leaders themselves.
