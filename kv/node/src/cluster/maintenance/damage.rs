@@ -14,14 +14,12 @@ use raftstore::format::decode_region_key;
 use raftstore::{DataState, PeerChange};
 
 use super::Parts;
+use super::scheduling::DEADLINE_TICKS;
 use crate::cluster::members::{is_beyond_repair, transfer_away};
 use crate::cluster::room::TRANSFER_TICKS;
 use crate::cluster::shards::{Regions, Shards};
 use crate::raw::format::decode_expiry;
 use crate::ready::Notice;
-
-/// Ticks until the removal of a learner is given up.
-const REMOVAL_TICKS: u32 = 100;
 
 /// Handles keys that a check of the engine found unreadable.
 pub(in crate::cluster) fn found_unreadable(regions: &mut Regions, keys: Vec<Unreadable>) {
@@ -100,5 +98,5 @@ fn remove_empty_learner<R>(shards: &mut Shards<R>, id: RegionId) {
     let Some(&peer) = empty else { return };
     let change = PeerChange { epoch: region.epoch, peer, remove: true, ..PeerChange::default() };
     let tag = shards.next_tag();
-    shards.regions_mut().change_peer(tag, id, change, REMOVAL_TICKS);
+    shards.regions_mut().change_peer(tag, id, change, DEADLINE_TICKS);
 }

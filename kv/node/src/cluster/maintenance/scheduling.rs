@@ -40,7 +40,7 @@ const SPREAD_TICKS: u64 = 3 * HEARTBEAT_TICKS;
 const REPORTS_MAX: usize = 2000;
 
 /// Ticks until a membership change is given up.
-const DEADLINE_TICKS: u32 = 100;
+pub(super) const DEADLINE_TICKS: u32 = 100;
 
 /// Progress of the reports to the scheduler.
 #[derive(Debug)]

@@ -164,17 +164,17 @@ impl<R> Questions<R> {
         taken
     }
 
-    /// Takes the readers that satisfy a predicate, given the asked store and the region. A question that has no reader
+    /// Takes the readers that satisfy a predicate, given the asked store. A question that has no reader
     /// left counts as failed.
     pub(super) fn abandon_readers(
         &mut self,
-        test: impl Fn(StoreId, RegionId, &Reader<R>) -> bool,
-    ) -> Vec<(StoreId, RegionId, Reader<R>)> {
+        test: impl Fn(StoreId, &Reader<R>) -> bool,
+    ) -> Vec<(RegionId, Reader<R>)> {
         let mut taken = Vec::new();
         self.indexes.retain(|id, (to, IndexRequest { reads, .. })| {
             for (region, readers) in reads.iter_mut() {
-                let chosen = readers.extract_if(.., |reader| test(*to, *region, reader));
-                taken.extend(chosen.map(|reader| (*to, *region, reader)));
+                let chosen = readers.extract_if(.., |reader| test(*to, reader));
+                taken.extend(chosen.map(|reader| (*region, reader)));
             }
             let is_awaited = reads.iter().any(|(_, readers)| !readers.is_empty());
             if !is_awaited {

@@ -119,7 +119,7 @@ impl<R> Router<R> {
         for forwarded in self.questions.abandon_forwards(|it| it.to == store) {
             self.forward_lost(forwarded);
         }
-        for (_, region, reader) in self.questions.abandon_readers(|to, _, _| to == store) {
+        for (region, reader) in self.questions.abandon_readers(|to, _| to == store) {
             self.topology.leads_no_more(region, store);
             self.parking.park_reader(region, reader);
         }
@@ -339,8 +339,7 @@ impl<R> Router<R> {
         for forwarded in self.questions.abandon_forwards(|it| it.job.deadline <= now) {
             self.forward_lost(forwarded);
         }
-        for (_, _, reader) in self.questions.abandon_readers(|_, _, reader| reader.deadline <= now)
-        {
+        for (_, reader) in self.questions.abandon_readers(|_, reader| reader.deadline <= now) {
             self.fail_reader(reader, RequestError::NoLeader);
         }
     }
@@ -350,7 +349,7 @@ impl<R> Router<R> {
         for forwarded in self.questions.abandon_forwards(|_| true) {
             self.forward_lost(forwarded);
         }
-        for (_, _, reader) in self.questions.abandon_readers(|_, _, _| true) {
+        for (_, reader) in self.questions.abandon_readers(|_, _| true) {
             self.fail_reader(reader, RequestError::Stopped);
         }
     }
