@@ -6,7 +6,7 @@ use std::collections::btree_map::Entry;
 use proto::peer::StoreId;
 use proto::scheduler::RegionReport;
 
-/// What the status of a cluster tells regions apart by.
+/// The properties of a region that the cluster's status counts.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Shape {
     /// The stores of its peers, ascending.

@@ -142,7 +142,7 @@ fn keys_that_come_and_go_do_not_make_a_region_due() {
     assert!(cluster.measurements - before <= 6, "{}", cluster.measurements - before);
 }
 
-/// Has the leader of the only region take a step, and waits for the report of its new members.
+/// Sends a membership change to the leader of region 1, and waits until the leader reports the new members.
 fn change_members(cluster: &mut Cluster, action: Action) {
     let Region { id: region, epoch, .. } = cluster.reports[&RegionId(1)].region;
     cluster.steps = vec![Step { region, epoch, action }];

@@ -19,7 +19,7 @@ impl Table {
         numbers.max().unwrap_or(0)
     }
 
-    /// Gives all checks generated names, for a copy of another table.
+    /// Renames every check to `<table>_chk_<number>`, as `CREATE TABLE ... LIKE` does.
     pub(crate) fn number_checks(&mut self) {
         self.checks.sort_by(|a, b| a.name.cmp(&b.name));
         for (check, number) in self.checks.iter_mut().zip(1..) {
@@ -27,7 +27,7 @@ impl Table {
         }
     }
 
-    /// Lets the generated names follow the table from its old name.
+    /// Replaces the table's old name with its new one in the generated names of checks.
     pub(crate) fn rename_checks(&mut self, old: &Name) {
         for at in 0..self.checks.len() {
             let number = self.checks[at].name.strip_prefix(&prefix(old));

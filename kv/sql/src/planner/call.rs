@@ -84,7 +84,7 @@ impl Planner<'_> {
         })
     }
 
-    /// Gives today's date to the times among the arguments that a function reads as dates.
+    /// Adds today's date to each `TIME` argument where the function expects a date.
     fn date_arguments(&self, function: &Function, arguments: &mut [Expr]) -> Result<()> {
         // A time stays a time if less than days are added.
         let unit =

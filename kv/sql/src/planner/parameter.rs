@@ -48,7 +48,7 @@ impl Planner<'_> {
         Ok(())
     }
 
-    /// Does that for the arguments of a function.
+    /// Converts the bound strings among the arguments of a function to the type that it expects.
     pub(super) fn type_arguments(&mut self, call: &ast::Call, planned: &mut [Expr]) -> Result<()> {
         match (call.name.as_str(), &call.arguments[..]) {
             ("greatest" | "least" | "coalesce" | "ifnull" | "nullif", all) => {

@@ -159,7 +159,7 @@ impl Growth {
         }
     }
 
-    /// Records that the keys or members of a region have changed. Other members leave its size as it is.
+    /// Records that the keys or members of a region have changed. Only a change of its keys makes it due.
     pub(super) fn changed(&mut self, region: RegionId, version: Option<u64>) {
         if let Some(size) = self.sizes.get_mut(&region).filter(|it| Some(it.version) != version) {
             size.is_measured = false;
