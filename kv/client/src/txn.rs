@@ -17,6 +17,7 @@ mod options;
 mod requests;
 
 mod async_commit;
+mod lanes;
 mod locks;
 mod routing;
 mod snapshot;

@@ -1,10 +1,13 @@
 //! Garbage collection of obsolete versions.
 
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+
 use bytes::Bytes;
 use proto::ErrorCode;
 use proto::scheduler::{Request, Response as SchedulerResponse, ServiceSafePoint};
 use proto::txn::{KeyError, Read, ReadPoint, Response, Timestamp, Write};
 
+use super::lanes::Span;
 use super::locks::Patience;
 use super::requests::{LOCKS, Transactions, failed, unexpected};
 use crate::error::{Cause, Error, Result};
@@ -24,7 +27,7 @@ impl Transactions {
         let service = ServiceSafePoint::COLLECTOR.to_owned();
         let held = ServiceSafePoint { service, safe_point, ttl_ms: u64::MAX };
         let safe_point = self.safe_point(Request::HoldSafePoint(held)).await?;
-        self.collect(Bytes::new(), None, safe_point).await.map(|()| safe_point)
+        self.collect((Bytes::new(), None), safe_point).await.map(|()| safe_point)
     }
 
     /// Removes the keys from `start` to before `end` with all their versions, without writing a version for each. No
@@ -43,7 +46,7 @@ impl Transactions {
             return Ok(false);
         }
         // From then on its regions refuse older transactions, which would otherwise find the keys absent.
-        self.collect(start.clone(), Some(&end), unused_since).await?;
+        self.collect((start.clone(), Some(end.clone())), unused_since).await?;
         // One of them may have committed its primary key here meanwhile.
         self.resolve_all(unused_since).await?;
         let mut start = start;
@@ -82,17 +85,18 @@ impl Transactions {
     }
 
     /// Removes the old versions of a range.
-    async fn collect(
-        &self,
-        start: Bytes,
-        end: Option<&Bytes>,
-        safe_point: Timestamp,
-    ) -> Result<()> {
+    async fn collect(&self, range: Span, safe_point: Timestamp) -> Result<()> {
         // Resolve locks first: the records that decide their outcome may be collected.
         self.resolve_all(safe_point).await?;
-        let part =
-            |start| Write::CollectGarbage { start, end: end.cloned(), limit: VERSIONS, safe_point };
-        self.step_through(start, part).await
+        let collect = |(start, end): Span| {
+            self.step_through(start, move |start| Write::CollectGarbage {
+                start,
+                end: end.clone(),
+                limit: VERSIONS,
+                safe_point,
+            })
+        };
+        self.in_lanes(range, collect).await
     }
 
     /// Takes a step on a range again and again, each time from the key at which the last one has ended.
@@ -131,26 +135,40 @@ impl Transactions {
     /// Resolves the locks of all transactions up to a timestamp. Once it has waited for one in vain, it rolls back those that
     /// are alive: their reads fail from the safe point on anyway.
     async fn resolve_all(&self, max_ts: Timestamp) -> Result<()> {
-        let (mut start, mut patience) = (Some(Bytes::new()), Patience::new(None));
-        let mut has_waited = false;
+        let has_waited = AtomicBool::new(false);
+        let resolve = |span| self.resolve_span(span, max_ts, &has_waited);
+        self.in_lanes((Bytes::new(), None), resolve).await
+    }
+
+    async fn resolve_span(
+        &self,
+        (start, end): Span,
+        max_ts: Timestamp,
+        has_waited: &AtomicBool,
+    ) -> Result<()> {
+        let patience_now = || match has_waited.load(Relaxed) {
+            true => (Patience::exhausted(max_ts), true),
+            false => (Patience::new(None), false),
+        };
+        let (mut start, (mut patience, mut is_exhausted)) = (Some(start), patience_now());
         while let Some(first) = start.clone() {
-            let scan = Read::ScanLocks { start: first, end: None, limit: LOCKS, max_ts };
+            let scan = Read::ScanLocks { start: first, end: end.clone(), limit: LOCKS, max_ts };
             let Response::Locks { locks, next } = self.read(scan).await? else {
                 return Err(unexpected());
             };
             let rest = locks.first().map(|it| it.key.clone()).or(next);
             // The limit is for the wait at one lock, however many there are.
             if std::mem::replace(&mut start, rest) != start {
-                patience =
-                    if has_waited { Patience::exhausted(max_ts) } else { Patience::new(None) };
+                (patience, is_exhausted) = patience_now();
             }
             let locks: Vec<KeyError> = locks.into_iter().map(KeyError::Locked).collect();
             if locks.is_empty() {
                 continue;
             }
             match self.resolve(locks, &mut patience).await {
-                Err(Error::LockTimeout { .. }) if !has_waited => {
-                    (has_waited, patience) = (true, Patience::exhausted(max_ts));
+                Err(Error::LockTimeout { .. }) if !is_exhausted => {
+                    has_waited.store(true, Relaxed);
+                    (patience, is_exhausted) = patience_now();
                 }
                 resolved => resolved?,
             }

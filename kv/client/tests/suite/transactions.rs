@@ -169,6 +169,24 @@ async fn every_sequence_of_three_writes_to_a_key_acts_as_on_a_map() {
     }
 }
 
+#[tokio::test(start_paused = true)]
+async fn the_regions_of_different_leaders_are_collected_side_by_side() {
+    let duration = async |prefixes: [&str; 2]| {
+        let (txns, _) = Stores::new().client(None);
+        for prefix in prefixes {
+            let mut txn = txns.begin_with(TxnOptions::default()).await.unwrap();
+            (0..9000).for_each(|number| txn.put(format!("{prefix}{number}"), ""));
+            txn.commit().await.unwrap();
+        }
+        sleep_until(Instant::now() + Duration::from_secs(1)).await;
+        let (now, begun) = (txns.timestamp().await.unwrap(), Instant::now());
+        txns.collect_garbage(now).await.unwrap();
+        begun.elapsed()
+    };
+    let (together, apart) = (duration(["a", "b"]).await, duration(["a", "z"]).await);
+    assert!(apart < together, "{apart:?} and {together:?} of virtual time");
+}
+
 /// A client of TiKV chooses a new primary if its first request for locks fails.
 #[tokio::test(start_paused = true)]
 async fn a_lock_that_names_a_former_primary_does_not_stop_collection() {
@@ -249,8 +267,8 @@ async fn a_former_primary_does_not_roll_back_a_prewritten_key() {
     sleep_until(Instant::now() + LOCK_TTL).await;
     let now = txns.timestamp().await.unwrap();
     let owner = async {
-        // The collector lists the locks after 2 ms, and removes that of `b` after 5 ms.
-        sleep_until(Instant::now() + Duration::from_millis(2)).await;
+        // The collector lists the locks after 3 ms, and removes that of `b` after 6 ms.
+        sleep_until(Instant::now() + Duration::from_millis(3)).await;
         send(Prewrite { ttl_ms: 60_000, ..prewrite_of(&["b", "p"], start_ts, true) }.into()).await;
         let commit_ts = txns.timestamp().await.unwrap();
         send(Write::Commit { keys: vec!["p".into()], start_ts, commit_ts }).await;

@@ -7,7 +7,9 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
+use bytes::Bytes;
 use engine::{Durability, Engine, Memory};
+use proto::peer::{Peer, Region, RegionId};
 use proto::scheduler::{self, SafePoints};
 use proto::txn::{self, Target, Timestamp};
 use proto::{Request, Response};
@@ -97,6 +99,7 @@ impl Stores {
                 let safe_point = wanted.safe_point;
                 scheduler::Response::SafePoints(SafePoints { safe_point, services: Vec::new() })
             }
+            scheduler::Request::Regions { .. } => scheduler::Response::Regions(regions()),
             scheduler::Request::Wait(_) => scheduler::Response::Done,
             other => panic!("{other:?}"),
         }
@@ -141,6 +144,17 @@ impl Stores {
         self.engine.write(executed.batch, Durability::Never).unwrap();
         executed.response
     }
+}
+
+/// Returns the two regions, each led by a store of its own.
+fn regions() -> scheduler::Regions {
+    let border = txn::keys::encode_key(BORDER);
+    let report = |id: u64, start: Bytes, end: Bytes| {
+        let region = Region { id: RegionId(id), start, end, ..Region::default() };
+        scheduler::RegionReport { region, leader: Peer::voter(id, id), ..Default::default() }
+    };
+    let regions = vec![report(1, Bytes::new(), border.clone()), report(2, border, Bytes::new())];
+    scheduler::Regions { regions, stores: Vec::new() }
 }
 
 impl Process {
