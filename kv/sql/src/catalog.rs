@@ -2,6 +2,7 @@
 //!
 //! ```text
 //!  "m_version"              -> counter that every change raises; also the source of table ids
+//!  "m_history"              -> its [`History`] as MessagePack; it is ignored if it cannot be decoded
 //!  "m_object/" kind "/" id  -> an [`Object`] as JSON
 //!  "m_next/" counter id     -> the next value of AUTO_INCREMENT, or the next handle
 //!  "m_floor/" counter id    -> an explicit value of AUTO_INCREMENT, up to which none may be generated
@@ -16,6 +17,7 @@
 
 mod check;
 mod foreign_key;
+mod history;
 mod references;
 mod statistics;
 mod table;
@@ -33,6 +35,7 @@ use crate::datum::Collation;
 use crate::error::{Error, Result, bail, error};
 
 pub(crate) use foreign_key::{Action, ForeignKey};
+pub(crate) use history::{HISTORY_KEY, History};
 pub(crate) use references::{Link, Parent, References};
 pub(crate) use statistics::{AllStatistics, Distribution, Statistics};
 pub(crate) use table::{Check, Column, Generated, Index, IndexState, Limits, PartStyle, Table};
@@ -40,6 +43,7 @@ pub(crate) use user::{AccountName, Level, Password, Privilege, User};
 
 pub(crate) const VERSION_KEY: Bytes = Bytes::from_static(b"m_version");
 pub(crate) const OBJECT_PREFIX: &str = "m_object/";
+const TABLE_PREFIX: &str = "m_object/table/";
 
 /// The user that a new cluster has.
 pub(crate) const ROOT: &str = "root";
@@ -52,6 +56,7 @@ pub(crate) const INFORMATION_SCHEMA: &str = "information_schema";
 pub(crate) struct Catalog {
     /// 0 until the first server has started.
     pub(crate) version: u64,
+    pub(crate) history: History,
     /// The default collation of each database.
     pub(crate) databases: BTreeMap<String, Collation>,
     pub(crate) tables: Tables,
@@ -125,18 +130,13 @@ pub(crate) enum Lessee {
 impl Object {
     pub(crate) fn key(&self) -> Bytes {
         match self {
-            Object::Database(name, _) => format!("{OBJECT_PREFIX}database/{name}"),
-            Object::Table(table) => format!("{OBJECT_PREFIX}table/{}", table.id),
-            Object::View(View { name, .. }) => format!(
-                "{OBJECT_PREFIX}view/{}.{}",
-                quote_name(&name.database),
-                quote_name(&name.table)
-            ),
-            Object::User(user) => format!("{OBJECT_PREFIX}user/{}", user.name),
-            Object::Garbage(prefix) => format!("{OBJECT_PREFIX}garbage/{}", hex::encode(prefix)),
-            Object::Lessee(_) => format!("{OBJECT_PREFIX}lessee"),
+            Object::Database(name, _) => database_key(name),
+            Object::Table(table) => format!("{TABLE_PREFIX}{}", table.id).into(),
+            Object::View(view) => view_key(&view.name),
+            Object::User(user) => user_key(&user.name),
+            Object::Garbage(prefix) => garbage_key(prefix),
+            Object::Lessee(_) => format!("{OBJECT_PREFIX}lessee").into(),
         }
-        .into()
     }
 
     pub(crate) fn encode(&self) -> Bytes {
@@ -147,19 +147,40 @@ impl Object {
 impl Catalog {
     /// Decodes the objects of a version. Tables that have not changed since `older` are shared with it.
     pub(crate) fn decode(
-        version: u64,
+        (version, history): (u64, History),
         objects: impl Iterator<Item = Bytes>,
         older: &Catalog,
     ) -> Result<Catalog> {
         let known: BTreeMap<&Bytes, &Arc<Table>> =
             older.tables.values().map(|it| (&it.stored, it)).collect();
-        let mut catalog = Catalog { version, ..Catalog::default() };
+        let mut catalog = Catalog { version, history, ..Catalog::default() };
         for stored in objects {
             match known.get(&stored) {
                 Some(table) => drop(catalog.tables.insert(table.name.clone(), Arc::clone(table))),
                 // A slice would keep all of its response in memory.
                 None => catalog.add(Bytes::copy_from_slice(&stored))?,
             }
+        }
+        Ok(catalog)
+    }
+
+    /// Returns the catalog of a later version, in which only these keys have other values.
+    pub(crate) fn patched(
+        &self,
+        (version, history): (u64, History),
+        changed: BTreeMap<Bytes, Option<Bytes>>,
+    ) -> Result<Catalog> {
+        let mut catalog = Catalog { version, history, references: OnceLock::new(), ..self.clone() };
+        let table_id =
+            |key: &Bytes| str::from_utf8(key).ok()?.strip_prefix(TABLE_PREFIX)?.parse().ok();
+        let tables: BTreeSet<u64> = changed.keys().filter_map(table_id).collect();
+        catalog.tables.retain(|_, table| !tables.contains(&table.id));
+        catalog.databases.retain(|name, _| !changed.contains_key(&database_key(name)));
+        catalog.views.retain(|name, _| !changed.contains_key(&view_key(name)));
+        catalog.users.retain(|name, _| !changed.contains_key(&user_key(name)));
+        catalog.garbage.retain(|prefix| !changed.contains_key(&garbage_key(prefix)));
+        for stored in changed.into_values().flatten() {
+            catalog.add(Bytes::copy_from_slice(&stored))?;
         }
         Ok(catalog)
     }
@@ -229,6 +250,22 @@ impl fmt::Display for Name {
 /// Returns a name in backticks.
 pub(crate) fn quote_name(name: &str) -> String {
     format!("`{}`", name.replace('`', "``"))
+}
+
+fn database_key(name: &str) -> Bytes {
+    format!("{OBJECT_PREFIX}database/{name}").into()
+}
+
+fn view_key(name: &Name) -> Bytes {
+    format!("{OBJECT_PREFIX}view/{}.{}", quote_name(&name.database), quote_name(&name.table)).into()
+}
+
+fn user_key(name: &str) -> Bytes {
+    format!("{OBJECT_PREFIX}user/{name}").into()
+}
+
+fn garbage_key(prefix: &[u8]) -> Bytes {
+    format!("{OBJECT_PREFIX}garbage/{}", hex::encode(prefix)).into()
 }
 
 pub(crate) fn counter_key(counter: u64) -> Bytes {

@@ -1,6 +1,9 @@
 //! Transactions on the catalog: [`Editor`].
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
+
+use bytes::Bytes;
 
 use crate::catalog::{self, Catalog, Lessee, Level, Object, Password, Privilege, Table, User};
 use crate::codec::key;
@@ -18,6 +21,8 @@ pub(crate) struct Editor<'a> {
 pub(super) struct Edit<'a> {
     pub(super) txn: &'a mut Txn,
     version: u64,
+    /// The keys of the objects that it has written.
+    objects: BTreeSet<Bytes>,
     /// Whether servers with an older catalog would act wrongly.
     is_disruptive: bool,
 }
@@ -56,7 +61,12 @@ impl Editor<'_> {
     ) -> Result<T> {
         let (result, is_disruptive, lessee) = self.store.transact(&self.options, |txn| {
             let (catalog, mark) = (self.store.catalog_at(txn.read_ts)?, txn.mark());
-            let mut edit = Edit { txn, version: catalog.version, is_disruptive: false };
+            let mut edit = Edit {
+                txn,
+                version: catalog.version,
+                objects: BTreeSet::new(),
+                is_disruptive: false,
+            };
             let result = change(&catalog, &mut edit)?;
             let lessee = edit
                 .is_disruptive
@@ -68,6 +78,8 @@ impl Editor<'_> {
             if edit.txn.mark() > mark {
                 let version = edit.version.max(catalog.version + 1);
                 edit.txn.set(catalog::VERSION_KEY, Some(version.to_string().into()))?;
+                let history = catalog.history.extended(version, edit.txn.read_ts, edit.objects);
+                edit.txn.set(catalog::HISTORY_KEY, Some(history))?;
             }
             Ok((result, edit.is_disruptive, lessee))
         })?;
@@ -131,7 +143,7 @@ impl Edit<'_> {
     }
 
     pub(super) fn add(&mut self, object: &Object) -> Result<()> {
-        self.txn.set(object.key(), Some(object.encode()))
+        self.write(object.key(), Some(object.encode()))
     }
 
     pub(super) fn replace(&mut self, object: &Object) -> Result<()> {
@@ -141,7 +153,12 @@ impl Edit<'_> {
 
     pub(super) fn remove(&mut self, object: &Object) -> Result<()> {
         self.is_disruptive |= !matches!(object, Object::Garbage(_));
-        self.txn.set(object.key(), None)
+        self.write(object.key(), None)
+    }
+
+    fn write(&mut self, key: Bytes, value: Option<Bytes>) -> Result<()> {
+        self.objects.insert(key.clone());
+        self.txn.set(key, value)
     }
 
     /// Leaves the keys with a table id to the cleanup.

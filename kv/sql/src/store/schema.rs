@@ -13,11 +13,11 @@ mod claim;
 use std::sync::Arc;
 use std::time::Duration;
 
-use client::{Lease, Timestamp, Transaction};
+use client::{Lease, Snapshot, Timestamp, Transaction};
 use parking_lot::Mutex;
 
 use super::Store;
-use crate::catalog::{self, Catalog, Lessee, Object, Table};
+use crate::catalog::{self, Catalog, History, Lessee, Object, Table};
 use crate::codec::range::KeyRange;
 use crate::error::{Error, Result, error};
 use claim::Claim;
@@ -108,10 +108,7 @@ impl Store {
         let version = catalog::decode_counter(self.block_on(snapshot.get(catalog::VERSION_KEY))?)?;
         let mut catalog = self.cached_catalog();
         if catalog.version != version {
-            let KeyRange { start, end } = KeyRange::with_prefix(catalog::OBJECT_PREFIX.into());
-            let pairs = self.block_on(snapshot.scan(start, Some(end.into()), usize::MAX))?;
-            catalog =
-                Arc::new(Catalog::decode(version, pairs.into_iter().map(|it| it.1), &catalog)?);
+            catalog = Arc::new(self.read_catalog(&snapshot, version, &catalog)?);
         }
         let leased = self.schema.claim.of_another(&catalog).map_or(ts, |since| since.min(ts));
         let mut cached = self.schema.cached.lock();
@@ -120,6 +117,18 @@ impl Store {
                 Cached { catalog: catalog.clone(), checked: ts, leased: leased.max(cached.leased) };
         }
         Ok(catalog)
+    }
+
+    /// Reads the catalog of a snapshot: only the objects that have changed since a known one, if its history names them.
+    fn read_catalog(&self, snapshot: &Snapshot, version: u64, known: &Catalog) -> Result<Catalog> {
+        let history = History::decode(self.block_on(snapshot.get(catalog::HISTORY_KEY))?, version);
+        if let Some(keys) = history.keys_since(&known.history) {
+            let values = self.block_on(snapshot.batch_get(keys.iter().cloned()))?;
+            return known.patched((version, history), keys.into_iter().zip(values).collect());
+        }
+        let KeyRange { start, end } = KeyRange::with_prefix(catalog::OBJECT_PREFIX.into());
+        let pairs = self.block_on(snapshot.scan(start, Some(end.into()), usize::MAX))?;
+        Catalog::decode((version, history), pairs.into_iter().map(|it| it.1), known)
     }
 
     /// Returns the lease under which a transaction commits its writes to some tables.

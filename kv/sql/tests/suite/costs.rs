@@ -116,3 +116,31 @@ fn a_select_without_a_timestamp_does_not_outlive_its_schema() {
     *is_armed.lock() = true;
     assert_eq!(run(&mut session, "SELECT k FROM t WHERE id = 1"), "5");
 }
+
+#[test]
+fn servers_read_only_the_changed_objects_of_the_catalog() {
+    let stores = Stores::new(100);
+    let (mut one, mut other) = (stores.connect(), stores.connect());
+    for number in 0..30 {
+        execute(&mut one, &format!("CREATE TABLE t{number} (id INT PRIMARY KEY)")).unwrap();
+    }
+    let listing = "SELECT CONCAT(table_schema, '.', table_name, '.', column_name) \
+        FROM information_schema.columns WHERE table_schema <> 'information_schema' ORDER BY 1";
+    for change in [
+        "CREATE DATABASE shop; CREATE TABLE shop.a (x INT); CREATE VIEW v AS SELECT id FROM t1",
+        "ALTER TABLE t2 ADD COLUMN k INT; RENAME TABLE t3 TO swap, t2 TO t3, swap TO t2",
+        "TRUNCATE t4; DROP TABLE t5; DROP VIEW v; CREATE TABLE v (y INT); DROP DATABASE shop",
+        "CREATE USER app; GRANT SELECT ON test.* TO app; CREATE USER gone; DROP USER gone",
+    ] {
+        run(&mut other, listing);
+        stores.take_scanned();
+        execute(&mut one, change).unwrap();
+        stores.advance(1000);
+        let questions = [listing, "SHOW DATABASES", "SHOW GRANTS FOR app", "SHOW GRANTS FOR gone"];
+        let answers = [&mut one, &mut other].map(|it| questions.map(|text| run(it, text)));
+        assert!(stores.take_scanned() < 30, "{change}");
+        let mut new = stores.connect();
+        let expected = questions.map(|text| run(&mut new, text));
+        assert_eq!(answers, [expected.clone(), expected], "{change}");
+    }
+}

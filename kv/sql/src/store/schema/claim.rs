@@ -23,7 +23,7 @@ use bytes::Bytes;
 use client::{Cluster, Timestamp, Transaction, Transactions};
 use parking_lot::Mutex;
 
-use crate::catalog::{self, Catalog, Lessee, Object};
+use crate::catalog::{self, Catalog, History, Lessee, Object};
 use crate::error::{Kind, Result};
 
 /// Pause after a revocation that the cluster has not executed, as when its disks are full.
@@ -173,6 +173,9 @@ async fn revoke(txns: Transactions) -> Result<()> {
         (txns.begin_with(client::TxnOptions::default()).await?, &*UNCLAIMED);
     if txn.get(key.clone()).await?.is_some_and(|it| it != unclaimed) {
         let version = catalog::decode_counter(txn.get(catalog::VERSION_KEY).await?)?;
+        let history = History::decode(txn.get(catalog::HISTORY_KEY).await?, version);
+        let history = history.extended(version + 1, txn.start_ts(), [key.clone()].into());
+        txn.put(catalog::HISTORY_KEY, history);
         txn.put(catalog::VERSION_KEY, (version + 1).to_string());
         txn.put(key.clone(), unclaimed.clone());
     }
