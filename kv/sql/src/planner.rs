@@ -27,6 +27,7 @@ mod stages;
 mod system;
 mod transitive;
 
+mod aggregate;
 mod call;
 mod expression;
 mod indexed;
@@ -226,8 +227,10 @@ impl<'a> Planner<'a> {
     ) -> Result<(T, Vec<Slot>)> {
         let (first, start) = (self.slots, self.references.len());
         let planned = plan(self)?;
-        let mut outer: Vec<Slot> =
-            self.references.drain(start..).filter(|slot| *slot < first).collect();
+        // The part may have added aggregates to the queries around it.
+        let hosted = self.scopes.iter().flat_map(|it| &it.aggregates).map(|it| it.result.slot);
+        let is_outer = |slot: &Slot| *slot < first || hosted.clone().any(|it| it == *slot);
+        let mut outer: Vec<Slot> = self.references.drain(start..).filter(is_outer).collect();
         outer.sort_unstable();
         outer.dedup();
         self.references.extend(&outer);

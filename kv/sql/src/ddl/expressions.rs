@@ -8,7 +8,7 @@ use crate::catalog::{Check, Column, Table};
 use crate::datum::{Type, Value, Zone};
 use crate::error::{Error, Kind, Result, bail, error};
 use crate::executor::{Evaluator, Executor};
-use crate::plan::Expr;
+use crate::plan::{Expr, TableRef};
 use crate::planner::{Dependencies, Environment, Planner};
 use crate::syntax::ast::Change;
 
@@ -101,22 +101,19 @@ impl Ddl<'_> {
             let Column { name, generated: Some(generated), .. } = &table.columns[at] else {
                 continue;
             };
-            let dependencies = Dependencies::new(false);
-            let mut planner =
-                Planner::new(Environment { dependencies: &dependencies, ..self.environment });
-            let source = planner.table_ref(&Arc::new(table.clone()), "");
-            let expr: Expr =
-                planner.generated(&source, generated).map_err(|error| match error.kind {
-                    Kind::UnknownColumn if base.columns.contains(&table.columns[at]) => {
-                        error!(
-                            GeneratedDependency,
-                            "A column has a generated column dependency: {error}"
-                        )
-                    }
-                    _ => error,
-                })?;
+            let planned =
+                self.plan_on(table, |planner, source| planner.generated(source, generated));
+            let (expr, is_stable) = planned.map_err(|error| match error.kind {
+                Kind::UnknownColumn if base.columns.contains(&table.columns[at]) => {
+                    error!(
+                        GeneratedDependency,
+                        "A column has a generated column dependency: {error}"
+                    )
+                }
+                _ => error,
+            })?;
             let read = expr.slots();
-            if expr.is_volatile() || dependencies.is_transient() {
+            if !is_stable {
                 bail!(
                     NotDeterministic,
                     "Expression of generated column '{name}' contains a disallowed function."
@@ -147,11 +144,8 @@ impl Ddl<'_> {
 
     /// Fails if a check could reject a row that it has accepted before, which would also keep a dump from being restored.
     fn require_stable(&self, table: &Table, check: &Check) -> Result<()> {
-        let dependencies = Dependencies::new(false);
-        let mut planner =
-            Planner::new(Environment { dependencies: &dependencies, ..self.environment });
-        let source = planner.table_ref(&Arc::new(table.clone()), "");
-        if planner.check(&source, check)?.is_volatile() || dependencies.is_transient() {
+        let (_, is_stable) = self.plan_on(table, |planner, source| planner.check(source, check))?;
+        if !is_stable {
             bail!(
                 VolatileCheck,
                 "An expression of a check constraint '{}' contains a disallowed function or a variable.",
@@ -164,10 +158,24 @@ impl Ddl<'_> {
     /// Returns the positions of the columns that a check reads. One that is no longer valid has none, so that it can
     /// be dropped.
     fn columns_of(&self, table: &Table, check: &Check) -> Vec<usize> {
-        let mut planner = Planner::new(self.environment);
-        // The slots of a planner's first table are the positions of its columns.
-        let source = planner.table_ref(&Arc::new(table.clone()), &table.name.table);
-        planner.check(&source, check).map(|it| it.slots()).unwrap_or_default()
+        let planned = self.plan_on(table, |planner, source| planner.check(source, check));
+        planned.map(|(condition, _)| condition.slots()).unwrap_or_default()
+    }
+
+    /// Plans an expression whose slots are the positions of a table's columns. Also returns whether its value depends on
+    /// nothing else.
+    fn plan_on(
+        &self,
+        table: &Table,
+        plan: impl FnOnce(&mut Planner<'_>, &TableRef) -> Result<Expr>,
+    ) -> Result<(Expr, bool)> {
+        let dependencies = Dependencies::new(false);
+        let mut planner =
+            Planner::new(Environment { dependencies: &dependencies, ..self.environment });
+        let source = planner.table_ref(&Arc::new(table.clone()), "");
+        let expr = plan(&mut planner, &source)?;
+        let is_stable = !expr.is_volatile() && !dependencies.is_transient();
+        Ok((expr, is_stable))
     }
 }
 

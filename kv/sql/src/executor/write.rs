@@ -251,9 +251,9 @@ impl Executor<'_> {
         if self.slots[source.columns()] != old.values {
             self.assign(source, &target.on_update, number)?;
             // A value that was generated in another time zone stays for as long as its inputs do.
-            for column in &target.generated {
+            for (column, inputs) in target.generated.iter().zip(&target.generated_inputs) {
                 let is_changed = |it: &usize| self.slots[*it] != old.values[it - source.first];
-                if column.1.slots().iter().any(is_changed) {
+                if inputs.iter().any(is_changed) {
                     self.assign(source, std::slice::from_ref(column), number)?;
                 }
             }

@@ -65,6 +65,8 @@ pub(crate) struct Target {
     pub(crate) on_update: Vec<(usize, Expr)>,
     /// The generated columns, each of which may read those before it.
     pub(crate) generated: Vec<(usize, Expr)>,
+    /// The slots that each of them reads.
+    pub(crate) generated_inputs: Vec<Vec<Slot>>,
     /// The conditions of the table's checks, in their order.
     pub(crate) checks: Vec<Expr>,
     /// Whether bad values and rows cause warnings instead of errors.

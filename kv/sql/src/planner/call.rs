@@ -1,21 +1,18 @@
-//! Calls: of aggregates, and of functions that depend on the session.
+//! Calls of functions, some of which depend on the session.
 
-use std::mem::replace;
-
-use super::collation::{self, constant, has_collation};
+use super::collation::{constant, has_collation};
 use super::comparison::{check_dates, comparable};
 use super::{Planner, folding, overload};
 
-use super::operand::{self, argument_count, as_json, as_number, operand_columns, read};
-use super::scope::{Clause, Scope};
+use super::operand::{self, as_json, as_number, operand_columns, read};
 use super::source::table_fields;
 use super::zone::stored_timestamp;
 use crate::datum::{Context, Type, Value, time};
-use crate::error::{Error, Result, error};
+use crate::error::{Error, Result};
 use crate::function::Function;
 use crate::function::aggregate::Aggregate;
 use crate::function::json::is_json_value;
-use crate::plan::{AggregateCall, Expr, SortKey};
+use crate::plan::{Expr, SortKey};
 use crate::syntax::ast::{self, Arithmetic, Strength};
 
 impl Planner<'_> {
@@ -218,89 +215,6 @@ impl Planner<'_> {
         }
     }
 
-    /// Returns the scope that computes an aggregate or a window, if it is in one of the clauses.
-    pub(super) fn host(&mut self, name: &str, clauses: &[Clause]) -> Result<&mut Scope> {
-        let scope = self.scopes.last_mut().filter(|it| clauses.contains(&it.clause));
-        scope.ok_or_else(|| {
-            error!(MisplacedAggregate, "Invalid use of group or window function {name}")
-        })
-    }
-
-    fn aggregate(&mut self, call: &ast::Call, function: Aggregate) -> Result<Expr> {
-        let clause = replace(
-            &mut self.host(&call.name, &[Clause::Having, Clause::Output])?.clause,
-            Clause::Row,
-        );
-        let mut arguments = match (&function, &call.arguments[..]) {
-            (Aggregate::Sum | Aggregate::Average, [argument]) => {
-                vec![self.number(argument)?]
-            }
-            (Aggregate::Concat(_), [_, _, ..]) => {
-                vec![operand::call("concat", self.exprs(&call.arguments)?)?]
-            }
-            (Aggregate::JsonArray, [_]) => self.arguments(call)?,
-            (Aggregate::JsonObject, [_, _]) => {
-                vec![operand::call("json_object", self.arguments(call)?)?]
-            }
-            (Aggregate::JsonObject, _) => return Err(argument_count(&call.name)),
-            (Aggregate::Count, [_, _, ..]) if call.is_distinct => self.exprs(&call.arguments)?,
-            (Aggregate::Concat(_), [argument]) => match self.expr(argument)? {
-                // MySQL writes a `BIT` that it has sorted as a number, and a computed double as a column would.
-                bits if matches!(bits.ty(), Type::Bit(_))
-                    && (call.is_distinct || !call.order.is_empty()) =>
-                {
-                    vec![bits]
-                }
-                computed @ (Expr::Arithmetic(..) | Expr::Call(..))
-                    if computed.ty() == Type::Double =>
-                {
-                    vec![computed]
-                }
-                other => vec![operand::as_text(other)],
-            },
-            (_, [argument]) => match (self.expr(argument)?, function.context()) {
-                (bytes, Context::Integer)
-                    if collation::is_binary(&bytes) && bytes.as_constant().is_none() =>
-                {
-                    return Err(Error::unsupported(
-                        "BIT_AND, BIT_OR and BIT_XOR of binary strings",
-                    ));
-                }
-                (other, context) => vec![read(other, context)],
-            },
-            _ => return Err(argument_count(&call.name)),
-        };
-        // The ends of a `TIMESTAMP` column are found as it is stored, so that a key applies.
-        let stored = stored_timestamp(&arguments[0]).cloned();
-        let stored = stored.filter(|_| matches!(function, Aggregate::Extreme(_)));
-        let is_converted = stored.map(|it| arguments[0] = it).is_some();
-        let (mut order, slots): (Vec<_>, _) = (
-            self.sort_keys(&call.order)?.into_iter().map(null_as_zero).collect(),
-            arguments[0].slots(),
-        );
-        // Applications rely on the order that MySQL's removal of duplicates leaves.
-        if call.is_distinct && order.is_empty() && matches!(function, Aggregate::Concat(_)) {
-            order.push(sort_key(self.copy(&arguments[0])?, false));
-        }
-        let result = self.field(
-            &call.name,
-            collation::derived(function.result_type(&arguments[0].ty()), &arguments[..1], false)?,
-        );
-        let scope = self.host(&call.name, &[Clause::Row])?;
-        if !slots.is_empty() && !scope.fields.iter().any(|it| slots.contains(&it.slot)) {
-            return Err(Error::unsupported("aggregates of an outer query within a subquery"));
-        }
-        scope.clause = clause;
-        scope.aggregates.push(AggregateCall {
-            function,
-            arguments,
-            is_distinct: call.is_distinct,
-            order,
-            result: result.clone(),
-        });
-        if is_converted { self.in_local_time(Expr::Field(result)) } else { Ok(Expr::Field(result)) }
-    }
-
     pub(super) fn sort_keys(&mut self, order: &[ast::Order]) -> Result<Vec<SortKey>> {
         order.iter().map(|it| Ok(sort_key(self.expr(&it.expr)?, it.is_descending))).collect()
     }
@@ -314,14 +228,4 @@ pub(super) fn sort_key(expr: Expr, is_descending: bool) -> SortKey {
         stored_timestamp(&expr).cloned().unwrap_or(expr)
     };
     SortKey { expr, is_descending }
-}
-
-/// Converts a key of `GROUP_CONCAT`, which sorts a null as the empty string or as 0.
-fn null_as_zero(key: SortKey) -> SortKey {
-    let ty = key.expr.ty();
-    if !ty.is_string() && !ty.is_integer() {
-        return key;
-    }
-    let coalesce = operand::built_in("coalesce");
-    SortKey { expr: Expr::Call(coalesce, vec![key.expr, Expr::Constant(ty.zero())], ty), ..key }
 }

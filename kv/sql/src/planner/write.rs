@@ -172,7 +172,9 @@ impl Planner<'_> {
         for check in &source.table.checks {
             checks.push(self.check(&source, check)?);
         }
-        Ok(Target { source, assignments: Vec::new(), on_update, generated, checks, ignore })
+        let (assignments, generated_inputs) =
+            (Vec::new(), generated.iter().map(|(_, expr)| expr.slots()).collect());
+        Ok(Target { source, assignments, on_update, generated, generated_inputs, checks, ignore })
     }
 
     pub(crate) fn check(&mut self, source: &TableRef, check: &Check) -> Result<Expr> {
