@@ -18,8 +18,6 @@ pub(crate) struct Directory {
     by_start: BTreeMap<Bytes, RegionId>,
     /// Number of times that a region was learned or forgotten.
     changes: u64,
-    /// Number of times that another store has begun to lead a region, or none does any longer.
-    leader_changes: u64,
 }
 
 #[derive(Debug)]
@@ -79,11 +77,6 @@ impl Directory {
     /// Returns a number that grows whenever the regions change.
     pub(crate) fn changes(&self) -> u64 {
         self.changes
-    }
-
-    /// Returns a number that grows whenever the regions or their leading stores change.
-    pub(crate) fn revision(&self) -> u64 {
-        self.changes + self.leader_changes
     }
 
     /// Whether there is exactly one region.
@@ -185,7 +178,6 @@ impl Directory {
         let Some(known) = self.regions.get_mut(&id) else { return false };
         let is_news = known.leader.map(|peer| peer.store) != leader.map(|peer| peer.store);
         known.leader = leader;
-        self.leader_changes += u64::from(is_news);
         is_news
     }
 }

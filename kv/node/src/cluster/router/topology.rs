@@ -53,8 +53,9 @@ pub(super) struct Topology {
     lagging: BTreeMap<RegionId, Index>,
     /// The directory's changes and the connected stores at the last search that found nothing to look up.
     found_whole: Option<Known>,
-    /// The last result of [`Topology::unready`], with the directory's revision and the connected stores of that time.
-    readiness: Option<(Known, Option<String>)>,
+    /// The last result of [`Topology::suspects`], with the directory's changes and the connected stores of that time. Regions
+    /// whose leader has changed since are added to it.
+    readiness: Option<(Known, Option<BTreeSet<RegionId>>)>,
     /// The keys that were asked for at the last tick or since, and the number of rounds since.
     asked: BTreeSet<Bytes>,
     urgent_rounds: u32,
@@ -200,6 +201,9 @@ impl Topology {
         let is_news = self.directory.set_leader(region, leader);
         if is_news && leader.is_some() {
             self.relays.remove(&region);
+        }
+        if is_news && let Some((_, Some(suspects))) = &mut self.readiness {
+            suspects.insert(region);
         }
         is_news
     }
@@ -409,22 +413,44 @@ impl Topology {
     /// and to a majority of the region's stores. Who leads a region on other stores is looked up only for a request, so
     /// there the majority alone counts.
     pub(super) fn unready(&self) -> Option<String> {
+        self.first_unreachable(self.suspects().as_mut())
+    }
+
+    /// Returns the same, and visits all regions only if they or the connections have changed since the last call.
+    pub(super) fn unready_cached(&mut self) -> Option<String> {
+        let known = (self.directory.changes(), self.stores.connected().collect());
+        let kept = self.readiness.take().filter(|it| it.0 == known);
+        let (known, mut suspects) = kept.unwrap_or_else(|| (known, self.suspects()));
+        let reason = self.first_unreachable(suspects.as_mut());
+        self.readiness = Some((known, suspects));
+        reason
+    }
+
+    /// Returns the regions of raw keys that cannot be reached; `None` if some keys have no known region.
+    fn suspects(&self) -> Option<BTreeSet<RegionId>> {
         let keys = encode_range(b"", None);
         let regions = self.directory.cover(&keys, Direction::Forward, usize::MAX);
         let is_last =
             |region: &&Region| region.end.is_empty() || keys.end <= Some(region.end.clone());
-        if !regions.last().is_some_and(is_last) {
-            return Some("it is not known yet which stores have the regions".to_owned());
-        }
-        regions.into_iter().find_map(|region| self.unreachable(region))
+        regions.last().filter(|it| is_last(it))?;
+        Some(regions.iter().filter(|it| self.unreachable(it).is_some()).map(|it| it.id).collect())
     }
 
-    /// Returns the same, and visits the regions only if something has changed since the last call.
-    pub(super) fn unready_cached(&mut self) -> Option<String> {
-        let known = (self.directory.revision(), self.stores.connected().collect());
-        let kept = self.readiness.take().filter(|it| it.0 == known);
-        let readiness = kept.unwrap_or_else(|| (known, self.unready()));
-        self.readiness.insert(readiness).1.clone()
+    /// Returns the reason for the first suspect that cannot be reached, and removes those before it.
+    fn first_unreachable(&self, suspects: Option<&mut BTreeSet<RegionId>>) -> Option<String> {
+        let Some(suspects) = suspects else {
+            return Some("it is not known yet which stores have the regions".to_owned());
+        };
+        let keys = encode_range(b"", None);
+        let counts = |it: &&Region| it.contains(&keys.start) || keys.contains(&it.start);
+        while let Some(id) = suspects.first() {
+            let region = self.directory.region(*id).filter(counts);
+            if let Some(reason) = region.and_then(|it| self.unreachable(it)) {
+                return Some(reason);
+            }
+            suspects.pop_first();
+        }
+        None
     }
 
     /// Returns the reason why requests for a region would fail.
