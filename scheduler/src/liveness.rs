@@ -27,6 +27,7 @@ struct Signs {
     heard_ms: u64,
     unreachable: BTreeSet<StoreId>,
     leaderless: BTreeSet<RegionId>,
+    damaged: BTreeSet<RegionId>,
 }
 
 impl Liveness {
@@ -40,9 +41,13 @@ impl Liveness {
     }
 
     pub(crate) fn pulse(&mut self, pulse: Pulse) {
-        let unreachable = pulse.unreachable.into_iter().collect();
-        let leaderless = pulse.leaderless.into_iter().collect();
-        self.by_store.insert(pulse.store, Signs { heard_ms: self.now_ms, unreachable, leaderless });
+        let signs = Signs {
+            heard_ms: self.now_ms,
+            unreachable: pulse.unreachable.into_iter().collect(),
+            leaderless: pulse.leaderless.into_iter().collect(),
+            damaged: pulse.damaged.into_iter().collect(),
+        };
+        self.by_store.insert(pulse.store, signs);
     }
 
     pub(crate) fn forget(&mut self, store: StoreId) {
@@ -61,6 +66,11 @@ impl Liveness {
     /// Whether `from` has reported that it has no connection to `to`.
     pub(crate) fn is_cut(&self, from: StoreId, to: StoreId) -> bool {
         self.by_store.get(&from).is_some_and(|it| it.unreachable.contains(&to))
+    }
+
+    /// Whether a store has reported that its data of a region is damaged.
+    pub(crate) fn is_damaged(&self, store: StoreId, region: RegionId) -> bool {
+        self.by_store.get(&store).is_some_and(|it| it.damaged.contains(&region))
     }
 
     /// Whether a store has reported that it knows no leader of a region.

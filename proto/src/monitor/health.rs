@@ -24,6 +24,8 @@ pub struct Pulse {
     pub unreachable: Vec<StoreId>,
     /// Regions that have had no known leader for longer than an election takes.
     pub leaderless: Vec<RegionId>,
+    /// Regions whose data is damaged on this store.
+    pub damaged: Vec<RegionId>,
 }
 
 impl Pulse {
@@ -41,7 +43,7 @@ impl Pulse {
 pub enum Verdict {
     /// All keys are served, and have all their replicas.
     Healthy,
-    /// All keys are served, but a replica is missing or a disk is nearly full.
+    /// All keys are served, but a replica is missing or damaged, or a disk is nearly full.
     Degraded,
     /// Some keys are not served.
     Unavailable,

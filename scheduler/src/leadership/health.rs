@@ -5,7 +5,7 @@
 //! | a region is | if |
 //! |---|---|
 //! | unavailable | no leader has reported it, the leader is silent or has stepped down, or no quorum works |
-//! | under-replicated | it has too few voters, or one does not work or has lagged for seconds |
+//! | under-replicated | it has too few voters, or one does not work, has lagged for seconds or has damaged data |
 //! | at risk | it is under-replicated, and the remaining voters are a bare quorum |
 //!
 //! Health is computed on request, in one pass over the regions.
@@ -56,8 +56,7 @@ impl Leadership {
         let is_short =
             |store: &StoreId| self.stores.get(*store).is_short && !silent.contains(store);
         let short: BTreeSet<StoreId> = members.iter().copied().filter(is_short).collect();
-        let mut survey =
-            Survey { leadership: self, silent, cut: BTreeSet::new(), has_new_gap: false };
+        let mut survey = Survey::new(self, silent);
         let mut health = Health::default();
         if !state.is_founded {
             health.summary = "no store has founded the cluster yet".to_owned();
@@ -73,6 +72,12 @@ impl Leadership {
             (Verdict::Unavailable, format!("the keys of {lost} cannot be served"))
         } else if is_early {
             (Verdict::Unknown, "the scheduler is still collecting reports".to_owned())
+        } else if survey.unsound > 0 {
+            let unsound = count(survey.unsound, "region");
+            (
+                Verdict::Degraded,
+                format!("no working replica of {unsound} is sound, so requests may fail"),
+            )
         } else if health.at_risk.regions > 0 {
             let at_risk = count(health.at_risk.regions, "region");
             (Verdict::Degraded, format!("one more failure would make {at_risk} unavailable"))
@@ -91,6 +96,7 @@ impl Leadership {
             Some(effect),
             name(&survey.silent, "silent"),
             name(&survey.cut, "cut off from a leader"),
+            name(&survey.damaged, "holding damaged data"),
             name(&short, "short of disk space"),
             (stores < replicas)
                 .then(|| format!("{} cannot hold {replicas} replicas", count(stores, "store"))),
@@ -108,11 +114,20 @@ struct Survey<'a> {
     silent: BTreeSet<StoreId>,
     /// Stores that the scheduler hears, but a leader does not reach.
     cut: BTreeSet<StoreId>,
+    /// Stores with a working voter whose data is damaged.
+    damaged: BTreeSet<StoreId>,
+    /// Number of regions in which that is so of every working voter.
+    unsound: u64,
     /// Whether some keys have no report, and may still get one in time.
     has_new_gap: bool,
 }
 
-impl Survey<'_> {
+impl<'a> Survey<'a> {
+    fn new(leadership: &'a Leadership, silent: BTreeSet<StoreId>) -> Survey<'a> {
+        let (cut, damaged) = (BTreeSet::new(), BTreeSet::new());
+        Survey { leadership, silent, cut, damaged, unsound: 0, has_new_gap: false }
+    }
+
     fn judge_all(&mut self, health: &mut Health) {
         // The first key that is not judged, and when the region before it got its range.
         let mut next = Some((Bytes::new(), 0));
@@ -150,7 +165,7 @@ impl Survey<'_> {
         let has_lagged = known.lagging_since_ms.is_some_and(|since| now_ms - since >= SETTLE_MS);
         let lags =
             |peer: Peer| has_lagged && known.report.pending.iter().any(|it| it.id == peer.id);
-        let (mut voters, mut working, mut current) = (0, 0, 0);
+        let (mut voters, mut working, mut sound, mut current) = (0, 0, 0, 0);
         for peer in known.voters() {
             voters += 1;
             if self.silent.contains(&peer.store) {
@@ -161,8 +176,14 @@ impl Survey<'_> {
                 continue;
             }
             working += 1;
+            if liveness.is_damaged(peer.store, region.id) {
+                self.damaged.insert(peer.store);
+                continue;
+            }
+            sound += 1;
             current += u32::from(!lags(peer));
         }
+        self.unsound += u64::from(working > 0 && sound == 0);
         let quorum = voters / 2 + 1;
         if has_stepped_down || working < quorum {
             health.unavailable.push(&region.start, &region.end);

@@ -72,6 +72,29 @@ fn a_leader_that_stepped_down_without_a_successor_is_noticed() {
 }
 
 #[test]
+fn a_replica_with_damaged_data_does_not_count() {
+    let (mut world, ids) = cluster();
+    let mut said_after = |store: StoreId| {
+        let mut pulse = Pulse::new(world.shell.status().cluster, store);
+        pulse.damaged = world.regions.keys().copied().take(1).collect();
+        world.shell.scheduler.query(Query::Pulse(pulse)).unwrap();
+        said(&mut world)
+    };
+    assert_eq!(
+        said_after(ids[0]),
+        "degraded: one more failure would make 1 region unavailable; store 1 is holding damaged data"
+    );
+    said_after(ids[1]);
+    assert_eq!(
+        said_after(ids[2]),
+        "degraded: no working replica of 1 region is sound, so requests may fail; \
+         stores 1, 2 and 3 are holding damaged data"
+    );
+    world.run(2000);
+    assert_eq!(world.shell.health().verdict, Verdict::Healthy, "the next pulses name no damage");
+}
+
+#[test]
 fn half_of_a_split_is_missed_only_after_some_seconds() {
     let (mut world, _) = cluster();
     let mut report = world.regions.values().last().unwrap().report.clone();

@@ -1,7 +1,7 @@
-//! The sign of life that a store sends to the scheduler every second, with its connections and its regions without a
-//! leader. It has a connection of its own, so that it never waits behind a large heartbeat.
+//! The sign of life that a store sends to the scheduler every second, with its connections and its ailing regions.
+//! It has a connection of its own, so that it never waits behind a large heartbeat.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -23,28 +23,39 @@ const INTERVAL: Duration = Duration::from_secs(1);
 /// Time without a leader that is taken for an ordinary election.
 const ELECTION: Duration = Duration::from_millis(1500);
 
-/// Maximum number of regions in a pulse.
+/// Maximum number of regions in each list of a pulse.
 const REGIONS_MAX: usize = 10_000;
 
-/// The regions of this store that have lost their leader, and when.
+/// The regions of this store that are not well.
 #[derive(Debug, Default)]
-pub(super) struct Leaderless(Mutex<BTreeMap<RegionId, Instant>>);
+pub(super) struct Ailments {
+    /// Those that have lost their leader, and when.
+    leaderless: Mutex<BTreeMap<RegionId, Instant>>,
+    /// Those whose data is damaged here.
+    damaged: Mutex<BTreeSet<RegionId>>,
+}
 
-impl Leaderless {
+impl Ailments {
     pub(super) fn observe(&self, notice: &Notice) {
         match notice {
             Notice::Leader(region, None) => {
-                self.0.lock().entry(*region).or_insert_with(Instant::now);
+                self.leaderless.lock().entry(*region).or_insert_with(Instant::now);
             }
             Notice::Leader(region, Some(_)) | Notice::Region { id: region, after: None, .. } => {
-                self.0.lock().remove(region);
+                self.leaderless.lock().remove(region);
             }
+            Notice::Damaged(region, _) => drop(self.damaged.lock().insert(*region)),
             _ => {}
         }
     }
 
+    /// Forgets the damage of regions that were repaired, found sound or removed.
+    pub(super) fn retain_damaged(&self, is_damaged: impl Fn(RegionId) -> bool) {
+        self.damaged.lock().retain(|region| is_damaged(*region));
+    }
+
     fn overdue(&self) -> Vec<RegionId> {
-        let regions = self.0.lock();
+        let regions = self.leaderless.lock();
         let overdue = regions.iter().filter(|(_, since)| since.elapsed() >= ELECTION);
         overdue.map(|(region, _)| *region).take(REGIONS_MAX).collect()
     }
@@ -56,14 +67,14 @@ pub(super) struct Pulses {
     schedulers: String,
     options: client::Options,
     peers: Arc<Peers<Packet>>,
-    leaderless: Arc<Leaderless>,
+    ailments: Arc<Ailments>,
 }
 
 impl Pulses {
     pub(super) fn new(
         config: &Config,
         peers: Arc<Peers<Packet>>,
-        leaderless: Arc<Leaderless>,
+        ailments: Arc<Ailments>,
     ) -> Pulses {
         let mut own = Pulse::new(config.cluster_id, StoreId(config.store_id));
         own.address = config.cluster.0.get(&config.store_id).cloned().unwrap_or_default();
@@ -72,7 +83,7 @@ impl Pulses {
             schedulers: config.scheduler.0.join(","),
             options: client::Options { timeout: INTERVAL, ..config.client_options() },
             peers,
-            leaderless,
+            ailments,
         }
     }
 
@@ -105,7 +116,8 @@ impl Pulses {
         let mut pulse = self.own.clone();
         let lost = self.peers.status().into_iter().filter(|peer| !peer.connected);
         pulse.unreachable = lost.map(|peer| StoreId(peer.id)).collect();
-        pulse.leaderless = self.leaderless.overdue();
+        pulse.leaderless = self.ailments.overdue();
+        pulse.damaged = self.ailments.damaged.lock().iter().copied().take(REGIONS_MAX).collect();
         pulse
     }
 }

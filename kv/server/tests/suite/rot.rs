@@ -103,3 +103,14 @@ fn a_store_alone_tells_of_damaged_data_and_goes_on() {
     let status = program.field("status").parse().unwrap();
     wait_until("the store is healthy", || http::get(status, "/health").1.contains("ok\n"));
 }
+
+#[test]
+fn the_scheduler_reports_a_region_without_a_sound_replica() {
+    let cluster = Cluster::start_scheduled(1, 1, &[SEGMENTS, NO_CACHE, "--log-scrub-interval=5ms"]);
+    fill(&mut cluster.client(1));
+    rot(&cluster.path(1).join("engine"));
+    let status = cluster.schedulers.as_ref().unwrap().stores[&1].field("status").parse().unwrap();
+    wait_until("the scheduler names the damage", || {
+        http::get(status, "/health").1.contains("store 1 is holding damaged data")
+    });
+}
