@@ -4,13 +4,16 @@
 //! same number of partitions, give or take one. A new ring is made from the old one by as few moves as that
 //! takes: a store that joins gets partitions from the fullest stores, and nothing else moves.
 //!
-//! A plan moves at most one replica of a partition, unless stores leave. So a majority of the replicas always
-//! has all data, and readers notice nothing. What remains uneven is moved by the next plan.
+//! A plan moves at most one replica of a partition, unless stores leave or the partition lacks replicas. So a majority of
+//! the replicas usually has all data, and reads need not search for it. What remains uneven is moved by the next plan.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use proto::dynamo::Ring;
 use proto::peer::StoreId;
+
+/// The names of labels, from the widest failure domain to the narrowest. Others follow these.
+const LEVELS: [&str; 5] = ["region", "zone", "dc", "rack", "host"];
 
 /// Stores among which partitions are divided.
 #[derive(Clone, Debug, Default)]
@@ -19,7 +22,7 @@ pub struct Claim {
     pub partitions: u16,
     /// Number of replicas of each partition, as far as there are stores.
     pub copies: usize,
-    /// The stores with their racks.
+    /// The stores with their racks: any name, or labels such as `zone=a,rack=7`.
     pub stores: BTreeMap<StoreId, String>,
     /// Stores that leave, with those that get their partitions.
     pub replaced: BTreeMap<StoreId, StoreId>,
@@ -40,6 +43,8 @@ pub fn claim(old: &Ring, claim: &Claim) -> Ring {
 /// A ring in the making.
 struct Draft<'a> {
     claim: &'a Claim,
+    /// The labels of each store, the widest domain first.
+    places: BTreeMap<StoreId, Vec<&'a str>>,
     replicas: Vec<Vec<StoreId>>,
     /// Partitions that have a new replica.
     changed: BTreeSet<usize>,
@@ -57,7 +62,8 @@ impl Draft<'_> {
             false => old.replicas.clone(),
         };
         let loads = claim.stores.keys().map(|store| (*store, 0)).collect();
-        Draft { claim, replicas, changed: BTreeSet::new(), loads, shared: BTreeMap::new() }
+        let places = claim.stores.iter().map(|(store, rack)| (*store, labels_of(rack))).collect();
+        Draft { claim, places, replicas, changed: BTreeSet::new(), loads, shared: BTreeMap::new() }
     }
 
     /// Puts a store into a partition.
@@ -92,7 +98,8 @@ impl Draft<'_> {
             for store in &old {
                 let new = replaced.get(store).filter(|new| !old.contains(new));
                 let store = *new.unwrap_or(store);
-                if stores.contains_key(&store) {
+                // Two stores may be replaced by the same one.
+                if stores.contains_key(&store) && !self.replicas[partition].contains(&store) {
                     self.add(partition, store);
                 }
                 if new.is_some() {
@@ -166,10 +173,12 @@ impl Draft<'_> {
         false
     }
 
-    /// Number of replicas in the rack of a store.
+    /// Number of replicas in the rack of a store. With several labels, a replica counts once for each domain that they share.
     fn in_rack_of(&self, replicas: &[StoreId], store: StoreId) -> usize {
-        let rack = |store: StoreId| self.claim.stores.get(&store);
-        replicas.iter().filter(|other| rack(**other) == rack(store)).count()
+        let labels = |store: StoreId| self.places.get(&store).into_iter().flatten();
+        let shared =
+            |other: &StoreId| labels(*other).zip(labels(store)).take_while(|(a, b)| a == b).count();
+        replicas.iter().map(shared).sum()
     }
 
     /// Puts another store first in the partitions of a store that would coordinate too many. Moves no data.
@@ -184,4 +193,11 @@ impl Draft<'_> {
             }
         }
     }
+}
+
+fn labels_of(rack: &str) -> Vec<&str> {
+    let mut labels: Vec<&str> = rack.split(',').collect();
+    let level = |label: &&str| LEVELS.iter().position(|it| label.split('=').next() == Some(it));
+    labels.sort_by_key(|label| level(label).unwrap_or(LEVELS.len()));
+    labels
 }

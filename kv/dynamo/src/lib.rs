@@ -40,7 +40,7 @@
 //! | What does a key hold, and how do replicas merge? | `object.rs`, `update.rs` |
 //! | Which stores hold a key? | `ring.rs`, `claim.rs` |
 //! | Who is a member, and alive? | `members.rs`, `store/gossip.rs`, `store/admin.rs` |
-//! | How is a request coordinated? | `store/requests.rs`, `store/reads.rs`, `store/writes.rs` |
+//! | How is a request coordinated? | `store/requests.rs`, `store/reads.rs`, `store/search.rs`, `store/writes.rs` |
 //! | How do replicas become equal again? | `store/exchange.rs`, `store/fill.rs`, `store/handoff.rs` |
 //! | When does a tombstone go? | `store/reap.rs` |
 //!

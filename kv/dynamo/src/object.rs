@@ -82,6 +82,22 @@ impl Item {
         }
     }
 
+    /// Returns the element of a set that it is.
+    pub(crate) fn member(&self) -> Option<&Bytes> {
+        match self {
+            Item::Member(member) => Some(member),
+            _ => None,
+        }
+    }
+
+    /// Returns the field of a hash to which it belongs.
+    pub(crate) fn field(&self) -> Option<&Bytes> {
+        match self {
+            Item::Register { field, .. } | Item::Counter { field, .. } => field.as_ref(),
+            Item::Member(_) | Item::Removed => None,
+        }
+    }
+
     /// Whether it is the value of a field; `None` for the key itself.
     pub(crate) fn is_of(&self, name: Option<&Bytes>) -> bool {
         match self {
@@ -184,22 +200,33 @@ impl Object {
     /// Returns the elements of a set, in order.
     #[must_use]
     pub fn members(&self) -> BTreeSet<Bytes> {
-        let members = self.entries.values().filter_map(|entry| match &entry.item {
-            Item::Member(member) => Some(member.clone()),
-            _ => None,
-        });
-        members.collect()
+        self.entries.values().filter_map(|entry| entry.item.member().cloned()).collect()
     }
 
     /// Returns the fields of a hash with their values, in order.
     #[must_use]
     pub fn fields(&self) -> BTreeMap<Bytes, Bytes> {
-        let names = self.entries.values().filter_map(|entry| match &entry.item {
-            Item::Register { field, .. } | Item::Counter { field, .. } => field.clone(),
-            _ => None,
-        });
-        let names: BTreeSet<Bytes> = names.collect();
-        names.into_iter().filter_map(|it| self.value(Some(&it)).map(|value| (it, value))).collect()
+        let value = |(last, sum): (&Item, i64)| match last {
+            Item::Register { value, .. } => value.clone(),
+            _ => text(sum),
+        };
+        self.by_field().into_iter().map(|(name, it)| (name.clone(), value(it))).collect()
+    }
+
+    /// Returns the last item of each field of a hash, and the sum of its counter.
+    fn by_field(&self) -> BTreeMap<&Bytes, (&Item, i64)> {
+        let mut fields: BTreeMap<&Bytes, (&Entry, i64)> = BTreeMap::new();
+        for entry in self.entries.values() {
+            let Some(name) = entry.item.field() else { continue };
+            let (last, total) = fields.entry(name).or_insert((entry, 0));
+            if entry.time >= last.time {
+                *last = entry;
+            }
+            if let Item::Counter { sum, .. } = entry.item {
+                *total = total.saturating_add(sum);
+            }
+        }
+        fields.into_iter().map(|(name, (last, sum))| (name, (&last.item, sum))).collect()
     }
 
     /// Returns the updates that give an absent key this content, if they are sent in order and without a context.
@@ -210,18 +237,19 @@ impl Object {
         entries.sort_by_key(|entry| entry.time);
         let items = || entries.iter().map(|entry| &entry.item);
         let is_counter = |item: &Item| matches!(item, Item::Counter { .. });
-        let increment =
-            |field: Option<Bytes>| Update::Increment { by: self.sum(field.as_ref()), field };
         match self.kind().filter(|_| items().next_back() != Some(&Item::Removed)) {
             None => Vec::new(),
             Some(Kind::Set) => vec![Update::AddMembers(self.members().into_iter().collect())],
             Some(Kind::Hash) => {
-                let (counters, values): (Vec<_>, Vec<_>) =
-                    self.fields().into_iter().partition(|(name, _)| {
-                        items().rfind(|item| item.is_of(Some(name))).is_some_and(is_counter)
-                    });
-                let values = (!values.is_empty()).then_some(Update::SetFields(values));
-                counters.into_iter().map(|(name, _)| increment(Some(name))).chain(values).collect()
+                let (mut updates, mut values) = (Vec::new(), Vec::new());
+                for (name, (last, by)) in self.by_field() {
+                    match last {
+                        Item::Register { value, .. } => values.push((name.clone(), value.clone())),
+                        _ => updates.push(Update::Increment { field: Some(name.clone()), by }),
+                    }
+                }
+                updates.extend((!values.is_empty()).then_some(Update::SetFields(values)));
+                updates
             }
             Some(Kind::Value) => {
                 let has_counter = items().any(|item| is_counter(item) && item.is_of(None));
@@ -229,7 +257,9 @@ impl Object {
                     Item::Register { field: None, value } => Some(Update::Put(value.clone())),
                     _ => None,
                 });
-                has_counter.then(|| increment(None)).into_iter().chain(puts).collect()
+                let increment =
+                    has_counter.then(|| Update::Increment { field: None, by: self.sum(None) });
+                increment.into_iter().chain(puts).collect()
             }
         }
     }

@@ -33,7 +33,7 @@ pub struct Options {
     pub object_bytes_max: usize,
     /// Largest number of siblings.
     pub siblings_max: usize,
-    /// Largest number of requests that this store coordinates at a time.
+    /// Largest number of requests that this store coordinates and has not answered.
     pub requests_max: usize,
     /// Bytes that may wait for the disk before other stores are refused.
     pub waiting_bytes_max: usize,
@@ -48,7 +48,7 @@ pub struct Options {
     pub retry_ticks: u64,
     /// Ticks between two comparisons of hash trees.
     pub exchange_ticks: u64,
-    /// Objects in a page of a transfer. Each tick sends a few pages.
+    /// Objects in a page of a transfer, unless they are large. A few pages are on their way at a time.
     pub page_objects: usize,
 }
 

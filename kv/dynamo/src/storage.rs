@@ -25,6 +25,9 @@ const LOCAL_KEY: &[u8] = b"dynamo";
 /// Length of the epoch in front of an object.
 const EPOCH_BYTES: usize = 8;
 
+/// Bytes of objects after which a page ends.
+pub(crate) const PAGE_BYTES: usize = 1 << 20;
+
 /// The persistent state of a store.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Local {
@@ -64,12 +67,14 @@ pub(crate) struct Storage {
     number: u64,
     /// Bytes of batches in flight, by number.
     bytes: BTreeMap<u64, usize>,
+    /// Number of notes of tombstones that were removed since the start.
+    pub(crate) forgotten: u64,
 }
 
 impl Storage {
     pub(crate) fn new(engine: Arc<dyn Engine>) -> Storage {
         let (in_flight, bytes) = (BTreeMap::new(), BTreeMap::new());
-        Storage { engine, in_flight, batch: Batch::new(), number: 1, bytes }
+        Storage { engine, in_flight, batch: Batch::new(), number: 1, bytes, forgotten: 0 }
     }
 
     pub(crate) fn engine(&self) -> &dyn Engine {
@@ -121,11 +126,20 @@ impl Storage {
         self.number
     }
 
-    /// Returns up to `limit` durable [`objects`] of a range.
+    /// Returns up to `limit` durable [`objects`] of a range, and fewer once they have [`PAGE_BYTES`].
     pub(crate) fn scan(&self, range: Range, limit: usize) -> engine::Result<Page> {
         let view = self.engine.view()?;
-        let objects = objects(&*view, range).take(limit).collect::<engine::Result<Vec<_>>>()?;
-        Ok(Page { is_full: objects.len() == limit, objects })
+        let (mut page, mut bytes) = (Page { objects: Vec::new(), is_full: false }, 0);
+        for found in sized_objects(&*view, range) {
+            let (place, object, size) = found?;
+            bytes += place.len() + size;
+            page.objects.push((place, object));
+            page.is_full = page.objects.len() >= limit || bytes >= PAGE_BYTES;
+            if page.is_full {
+                break;
+            }
+        }
+        Ok(page)
     }
 
     /// Returns places of tombstones from before a time, with their times, the oldest first.
@@ -150,6 +164,7 @@ impl Storage {
     /// Removes the note of a tombstone.
     pub(crate) fn forget_tombstone(&mut self, time: u64, place: &Bytes) {
         self.batch.delete(Cf::Expiry, grave(time, place));
+        self.forgotten += 1;
     }
 
     pub(crate) fn has_batch(&self) -> bool {
@@ -197,8 +212,17 @@ pub(crate) fn objects(
     view: &dyn View,
     range: Range,
 ) -> impl Iterator<Item = engine::Result<(Bytes, Object)>> {
+    sized_objects(view, range).map(|found| found.map(|(place, object, _)| (place, object)))
+}
+
+fn sized_objects(
+    view: &dyn View,
+    range: Range,
+) -> impl Iterator<Item = engine::Result<(Bytes, Object, usize)>> {
     view.iter(Cf::Default, range, Direction::Forward).filter_map(|pair| match pair {
-        Ok((place, bytes)) => Some(Ok((place, decode(&bytes).unwrap_or_default().object))),
+        Ok((place, bytes)) => {
+            Some(Ok((place, decode(&bytes).unwrap_or_default().object, bytes.len())))
+        }
         Err(engine::Error::Corrupt { .. }) => None,
         Err(error) => Some(Err(error)),
     })

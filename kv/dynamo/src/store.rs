@@ -9,6 +9,7 @@ mod reads;
 mod reap;
 mod replica;
 mod requests;
+mod search;
 mod writes;
 
 use std::collections::{BTreeMap, VecDeque};
@@ -36,6 +37,7 @@ use handoff::Handoff;
 use reads::{Read, Repair};
 use reap::Reap;
 use requests::Forwarded;
+use search::Search;
 use writes::Write;
 
 /// A store of a leaderless cluster. The crate's page describes how it is driven.
@@ -57,7 +59,10 @@ pub struct Store {
 
     /// Number of the last question to another store.
     last_id: u64,
+    /// Number of requests that this store coordinates and has not answered.
+    unanswered: usize,
     reads: BTreeMap<u64, Read>,
+    searches: BTreeMap<u64, Search>,
     repairs: BTreeMap<u64, Repair>,
     writes: BTreeMap<u64, Write>,
     /// Requests that another store coordinates.
@@ -67,6 +72,8 @@ pub struct Store {
     /// Pages of other stores' objects that are on their way to them.
     handoffs: BTreeMap<u64, Handoff>,
     reap: Option<Reap>,
+    /// If the last page of old tombstones was full: the number of notes that had been forgotten before it.
+    reaps_after: Option<u64>,
 
     /// Effects of batches that are not durable yet, by number.
     after_write: BTreeMap<u64, Vec<AfterWrite>>,
@@ -118,13 +125,16 @@ impl Store {
             resume_with: None,
             detector: Detector::default(),
             last_id: rng.random::<u64>() >> 1,
+            unanswered: 0,
             reads: BTreeMap::new(),
+            searches: BTreeMap::new(),
             repairs: BTreeMap::new(),
             writes: BTreeMap::new(),
             forwarded: BTreeMap::new(),
             fills: BTreeMap::new(),
             handoffs: BTreeMap::new(),
             reap: None,
+            reaps_after: None,
             after_write: BTreeMap::new(),
             to_self: VecDeque::new(),
             out: Ready::default(),
@@ -164,6 +174,9 @@ impl Store {
 
     /// Handles a message from another store.
     pub fn step(&mut self, from: StoreId, message: Message) {
+        if !self.is_of_this_cluster(from, &message) {
+            return;
+        }
         if self.step_gossip(from, &message) || self.partitions().is_none() || self.is_removed() {
             return;
         }
@@ -171,6 +184,9 @@ impl Store {
             Message::Forward { id, ticks, request } => self.forward(from, id, ticks, &request),
             Message::Forwarded { id, outcome } => self.forwarded(id, &outcome),
             Message::Read { id, key } => self.serve_read(from, id, &key),
+            Message::Found { id, object, .. } if self.searches.contains_key(&id) => {
+                self.searched(from, id, &object);
+            }
             Message::Found { id, object, is_complete } => self.found(from, id, object, is_complete),
             Message::Push { id, early, objects } => self.receive(from, id, early, &objects),
             Message::Pushed { id, receipt } => self.pushed(from, id, receipt),
@@ -226,7 +242,7 @@ impl Store {
     /// Whether a request has no outcome yet.
     #[must_use]
     pub fn has_requests(&self) -> bool {
-        !self.forwarded.is_empty() || !self.reads.is_empty() || !self.writes.is_empty()
+        self.forwarded.len() + self.reads.len() + self.searches.len() + self.writes.len() > 0
     }
 
     /// Returns what it knows of the cluster.

@@ -11,12 +11,18 @@
 //! study of convergent and commutative replicated data types", 2011). If a counter is removed while another
 //! store adds to it, the part of that store stays whole: such a counter may keep more than that addition.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use crate::error::{Error, Result};
+use crate::hash::hash;
 use crate::object::{Entry, Item, Kind, Object};
 use crate::version::{Actor, Dot, VersionVector};
+
+/// The length of a vector from which it gets no more derived actors, since none ever leaves it.
+const ACTORS_MAX: usize = 256;
 
 /// Change of an object.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -97,7 +103,7 @@ impl Update {
             }
             Update::Delete => {
                 object.seen.join(event.seen);
-                object.forget(event.seen, |_| true)
+                object.forget(event.seen, |_| true).len()
             }
             _ => self.apply_convergent(object, event)?,
         };
@@ -118,10 +124,11 @@ impl Update {
             Update::Delete => Item::Removed,
             _ => return Err(Error::WrongType),
         };
+        let changes = item != Item::Removed || !object.is_tombstone();
         object.add(event, item);
         object.keep_last();
         object.time = object.time.max(event.time);
-        Ok(1)
+        Ok(changes.into())
     }
 
     /// Whether the replica must have all that the client has seen: it removes a part of an object.
@@ -139,43 +146,48 @@ impl Update {
     /// To remove one, `forget` its entries that `event.seen` covers; it counts once, however many
     /// there were. Do not join `event.seen` into the object, which would remove other elements that
     /// this replica has missed.
+    ///
+    /// `replace` and `forget` visit all entries, so call them once for the whole update. `distinct` counts
+    /// the names of the items that they return.
     fn apply_convergent(&self, object: &mut Object, event: &Event<'_>) -> Result<usize> {
         // stage 5c
-        let mut changed = 0;
-        match self {
+        Ok(match self {
             Update::Increment { field, by } => {
-                object.increment(event, field.as_ref(), *by)?;
-                changed = 1;
+                object.increment(event, field.as_ref(), *by).map(|()| 1)?
             }
             Update::AddMembers(members) => {
-                for member in members {
-                    let item = Item::Member(member.clone());
-                    changed += usize::from(object.replace(|it| *it == item) == 0);
-                    object.add(event, item);
-                }
+                let members: BTreeSet<&Bytes> = members.iter().collect();
+                let old = object.replace(|it| it.member().is_some_and(|it| members.contains(it)));
+                members.iter().for_each(|it| object.add(event, Item::Member((*it).clone())));
+                members.len() - distinct(&old, Item::member)
             }
             Update::RemoveMembers(members) => {
-                for member in members {
-                    let item = Item::Member(member.clone());
-                    changed += object.forget(event.seen, |it| *it == item).min(1);
-                }
+                let members: BTreeSet<&Bytes> = members.iter().collect();
+                let is_named = |it: &Item| it.member().is_some_and(|it| members.contains(it));
+                distinct(&object.forget(event.seen, is_named), Item::member)
             }
             Update::SetFields(fields) => {
+                let fields: BTreeMap<Bytes, Bytes> = fields.iter().cloned().collect();
+                let old = object.replace(|it| it.field().is_some_and(|it| fields.contains_key(it)));
+                let changed = fields.len() - distinct(&old, Item::field);
                 for (name, value) in fields {
-                    let field = Some(name.clone());
-                    changed += usize::from(object.replace(|it| it.is_of(field.as_ref())) == 0);
-                    object.add(event, Item::Register { field, value: value.clone() });
+                    object.add(event, Item::Register { field: Some(name), value });
                 }
+                changed
             }
             Update::RemoveFields(names) => {
-                for name in names {
-                    changed += object.forget(event.seen, |it| it.is_of(Some(name))).min(1);
-                }
+                let names: BTreeSet<&Bytes> = names.iter().collect();
+                let is_meant = |it: &Item| it.field().is_some_and(|it| names.contains(it));
+                distinct(&object.forget(event.seen, is_meant), Item::field)
             }
-            Update::Put(_) | Update::Delete => {}
-        }
-        Ok(changed)
+            Update::Put(_) | Update::Delete => 0,
+        })
     }
+}
+
+/// Returns the number of different elements or fields among some items.
+fn distinct(items: &[Item], name: fn(&Item) -> Option<&Bytes>) -> usize {
+    items.iter().filter_map(name).collect::<BTreeSet<_>>().len()
 }
 
 impl Object {
@@ -185,18 +197,46 @@ impl Object {
         self.entries.insert(dot, Entry { time: event.time, item });
     }
 
-    /// Removes the entries that a client has seen. Returns their number.
-    fn forget(&mut self, seen: &VersionVector, is_meant: impl Fn(&Item) -> bool) -> usize {
-        let before = self.entries.len();
-        self.entries.retain(|dot, entry| !(is_meant(&entry.item) && seen.contains(*dot)));
-        before - self.entries.len()
+    /// Removes the entries that a client has seen. Returns their items.
+    fn forget(&mut self, seen: &VersionVector, is_meant: impl Fn(&Item) -> bool) -> Vec<Item> {
+        let removed =
+            self.entries.extract_if(.., |dot, entry| is_meant(&entry.item) && seen.contains(*dot));
+        removed.map(|(_, entry)| entry.item).collect()
     }
 
-    /// Removes entries that this replica has.
-    fn replace(&mut self, is_meant: impl Fn(&Item) -> bool) -> usize {
-        let before = self.entries.len();
-        self.entries.retain(|_, entry| !is_meant(&entry.item));
-        before - self.entries.len()
+    /// Removes entries that this replica has. Returns their items.
+    fn replace(&mut self, is_meant: impl Fn(&Item) -> bool) -> Vec<Item> {
+        let removed = self.entries.extract_if(.., |_, entry| is_meant(&entry.item));
+        removed.map(|(_, entry)| entry.item).collect()
+    }
+
+    /// Turns the value of the key or of a field into a counter with the same `number`, and removes the siblings that it hides.
+    ///
+    /// Several stores may do so at the same time, and the number must count once. So its entry gets a dot that they all derive
+    /// from that of the value. Each field has an actor of its own for that, since a vector has no gaps.
+    fn make_counter(&mut self, event: &Event<'_>, field: Option<&Bytes>, number: i64) {
+        let of = self.entries.iter().filter(|(_, entry)| entry.item.is_of(field));
+        let last = of.max_by_key(|(dot, entry)| (entry.time, **dot));
+        let Some((&dot, &Entry { time, item: Item::Register { .. } })) = last else {
+            self.replace(|item| matches!(item, Item::Register { .. }) && item.is_of(field));
+            return;
+        };
+        self.replace(|item| item.is_of(field));
+        if number == 0 {
+            return;
+        }
+        let item = Item::Counter { field: field.cloned(), sum: number };
+        let name = [
+            &dot.actor.epoch.to_be_bytes()[..],
+            &[field.is_some().into()],
+            field.map_or(&[][..], |it| it),
+        ];
+        let actor = Actor { epoch: hash(&name.concat()).max(1), ..dot.actor };
+        if self.seen.len() >= ACTORS_MAX && !self.seen.contains(Dot { actor, counter: 1 }) {
+            return self.add(event, item);
+        }
+        self.seen.include(Dot { actor, ..dot });
+        self.entries.insert(Dot { actor, ..dot }, Entry { time, item });
     }
 
     /// Adds `by` to the counter of the key, or of a field.
@@ -204,18 +244,13 @@ impl Object {
     /// Each actor has one `Item::Counter` with the sum of its own increments. Replace this actor's
     /// entry with one under a new dot (`add`), and leave those of other actors alone.
     ///
-    /// A numeric register becomes a counter: remove it, and put into this actor's part whatever
-    /// makes the total equal `number` plus `by`. Fails with `NotANumber` if `number` does, or on
-    /// overflow.
+    /// First pass the present `number` to `make_counter`, which converts a value that was written
+    /// as text. Fails with `NotANumber` if `number` does, or on overflow.
     fn increment(&mut self, event: &Event<'_>, field: Option<&Bytes>, by: i64) -> Result<()> {
         // stage 5c
         let total = self.number(field)?;
         total.checked_add(by).ok_or(Error::NotANumber)?;
-        let is_register = |item: &Item| matches!(item, Item::Register { .. }) && item.is_of(field);
-        let has_register = self.entries.values().any(|entry| is_register(&entry.item));
-        // A number that was written as a value becomes the part of this actor.
-        let written = if has_register { total.saturating_sub(self.sum(field)) } else { 0 };
-        self.replace(is_register);
+        self.make_counter(event, field, total);
         let is_own = |dot: &Dot, entry: &Entry| dot.actor == event.actor && entry.item.is_of(field);
         let mut own = 0;
         self.entries.retain(|dot, entry| match &entry.item {
@@ -225,8 +260,7 @@ impl Object {
             }
             _ => true,
         });
-        let sum = own.checked_add(written).and_then(|own| own.checked_add(by));
-        let sum = sum.ok_or(Error::NotANumber)?;
+        let sum = own.checked_add(by).ok_or(Error::NotANumber)?;
         self.add(event, Item::Counter { field: field.cloned(), sum });
         Ok(())
     }

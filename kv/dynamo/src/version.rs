@@ -75,6 +75,12 @@ impl VersionVector {
         Dot { actor, counter: *last }
     }
 
+    /// Adds an event, with all earlier ones of its actor.
+    pub(crate) fn include(&mut self, dot: Dot) {
+        let last = self.last.entry(dot.actor).or_default();
+        *last = dot.counter.max(*last);
+    }
+
     /// Returns the number of actors.
     #[must_use]
     pub fn len(&self) -> usize {

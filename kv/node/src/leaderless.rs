@@ -10,10 +10,12 @@
 //! pipelines a write and a read of a key sees its own write.
 
 mod commands;
+mod membership;
 mod objects;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
+use bytes::Bytes;
 use dynamo::Store;
 use engine::Durability;
 use proto::outcome::{Outcome, RequestError, Response, Time};
@@ -29,6 +31,10 @@ use crate::ready::{EngineWrite, Notice, Ready, Report};
 use crate::request::{Op, Request};
 pub use commands::Siblings;
 use commands::{Form, Translation};
+use membership::Membership;
+
+/// Maximum number of requests of one job that the store has at a time.
+const WINDOW: usize = 256;
 
 /// State of a store of a leaderless cluster.
 #[derive(Debug)]
@@ -36,6 +42,7 @@ pub struct Leaderless<R> {
     store: Store,
     durability: Durability,
     siblings: Siblings,
+    membership: Membership,
     jobs: BTreeMap<u64, Job<R>>,
     /// The job of each request that the store has, with the request's place in it.
     tags: BTreeMap<u64, (u64, usize)>,
@@ -63,6 +70,8 @@ struct Job<R> {
     results: Vec<Option<dynamo::Result<dynamo::Reply>>>,
     /// Number of requests that were passed to the store.
     begun: usize,
+    /// The keys of those that have no result yet.
+    in_use: BTreeSet<Bytes>,
     /// Tick at which it is given up.
     deadline: u64,
 }
@@ -79,6 +88,7 @@ impl<R> Leaderless<R> {
             store,
             durability,
             siblings,
+            membership: Membership::default(),
             jobs: BTreeMap::new(),
             tags: BTreeMap::new(),
             last: 0,
@@ -129,7 +139,15 @@ impl<R> Leaderless<R> {
             Ok(Translation { forms, requests }) => {
                 let deadline = self.tick + u64::from(deadline_ticks.max(1));
                 let results = vec![None; requests.len()];
-                let job = Job { reply, forms, requests, results, begun: 0, deadline };
+                let job = Job {
+                    reply,
+                    forms,
+                    requests,
+                    results,
+                    begun: 0,
+                    in_use: BTreeSet::new(),
+                    deadline,
+                };
                 self.last += 1;
                 self.jobs.insert(self.last, job);
                 self.proceed(self.last);
@@ -141,8 +159,7 @@ impl<R> Leaderless<R> {
     fn proceed(&mut self, number: u64) {
         let Some(job) = self.jobs.get_mut(&number) else { return };
         while let Some(next) = job.requests.get(job.begun) {
-            let mut pending = job.results[..job.begun].iter().zip(&job.requests);
-            if pending.any(|(result, earlier)| result.is_none() && earlier.key == next.key) {
+            if job.in_use.len() == WINDOW || !job.in_use.insert(next.key.clone()) {
                 return;
             }
             self.last += 1;
@@ -151,7 +168,7 @@ impl<R> Leaderless<R> {
             let ticks = u32::try_from(job.deadline.saturating_sub(self.tick)).unwrap_or(u32::MAX);
             self.store.request(self.last, next.clone(), ticks.max(1));
         }
-        if job.results.iter().all(Option::is_some)
+        if job.in_use.is_empty()
             && let Some(Job { reply, forms, results, .. }) = self.jobs.remove(&number)
         {
             let results = results.into_iter().flatten();
@@ -176,10 +193,9 @@ impl<R> Leaderless<R> {
 
     /// Executes a request about the cluster.
     fn administer(&mut self, request: &ring::Request) -> Outcome {
-        let response = objects::administer(&mut self.store, request);
+        let response = self.membership.administer(&mut self.store, request);
         self.meet_members();
-        let refused = |refusal: dynamo::Refusal| RequestError::Refused(refusal.to_string());
-        response.map(|it| vec![Response::Ring(Box::new(it))]).map_err(refused)
+        response.map(|it| vec![Response::Ring(Box::new(it))]).map_err(RequestError::Refused)
     }
 
     pub(crate) fn step(&mut self, from: StoreId, message: StoreMessage) {
@@ -277,6 +293,7 @@ impl<R> Leaderless<R> {
             let Some((number, place)) = self.tags.remove(&tag) else { continue };
             if let Some(job) = self.jobs.get_mut(&number) {
                 job.results[place] = Some(result);
+                job.in_use.remove(&job.requests[place].key);
             }
             self.proceed(number);
         }
@@ -287,11 +304,10 @@ impl<R> Leaderless<R> {
     }
 
     pub(crate) fn status(&self) -> ClusterStatus {
-        let ring = objects::status(&self.store);
-        let waits = ring.ring_version == 0;
+        let ring = membership::status(&self.store);
         ClusterStatus {
             halted: self.halted.clone(),
-            unready: waits.then(|| "the store has not heard of its cluster yet".to_owned()),
+            unready: membership::unready(&self.store).map(str::to_owned),
             requests: self.jobs.len() as u64,
             ring: Some(ring),
             ..ClusterStatus::default()

@@ -31,8 +31,9 @@ struct Stores {
     announced: Announced,
     gossip: Arc<Gossip>,
     disks: Disks,
-    /// Hash of the regions with which this store began; 0 if it is not compared.
+    /// Hash of the regions with which this store began, or of the settings of its ring; 0 if it is not compared.
     layout: u64,
+    is_leaderless: bool,
 }
 
 /// Returns the options for the connections of a store.
@@ -45,13 +46,45 @@ pub(crate) fn options(
 ) -> PeersOptions {
     PeersOptions {
         tls: config.tls.opened(),
-        policy: Arc::new(Stores { announced, gossip, disks, layout }),
+        policy: Arc::new(Stores {
+            announced,
+            gossip,
+            disks,
+            layout,
+            is_leaderless: config.is_leaderless(),
+        }),
         noun: "store",
         advice: "compare --cluster, --cluster-id and --store-id",
         // Snapshots must not delay other messages.
         has_bulk: true,
         ..PeersOptions::new(config.cluster_id, config.store_id, config.cluster.0.clone())
     }
+}
+
+impl Stores {
+    fn check_leaderless(&self, hello: &PeerHello, has_other_layout: bool) -> Result<(), String> {
+        if has_other_layout {
+            return Err("the stores differ in --ring-copies or --ring-last-write-wins, which must be the same on all".to_owned());
+        }
+        self.disks.check(hello.from, hello.disk).map_err(|_| {
+            format!(
+                "store {} has lost its disk, and has founded a cluster of its own: start it with an empty folder and --join",
+                hello.from
+            )
+        })
+    }
+}
+
+/// Returns the hash by which stores compare their layouts. It is FNV-1a, which is the same in every build.
+pub(crate) fn layout_hash<T: AsRef<[u8]>>(parts: impl IntoIterator<Item = T>) -> u64 {
+    let mut hash: u64 = 0xcbf2_9ce4_8422_2325;
+    for part in parts {
+        let len = (part.as_ref().len() as u64).to_be_bytes();
+        for byte in len.iter().chain(part.as_ref()) {
+            hash = (hash ^ u64::from(*byte)).wrapping_mul(0x0100_0000_01b3);
+        }
+    }
+    hash.max(1)
 }
 
 impl Policy for Stores {
@@ -74,7 +107,11 @@ impl Policy for Stores {
                 hello.from
             ));
         }
-        if hello.layout != self.layout && hello.layout != 0 && self.layout != 0 {
+        let has_other_layout = hello.layout != self.layout && hello.layout != 0 && self.layout != 0;
+        if self.is_leaderless {
+            return self.check_leaderless(hello, has_other_layout);
+        }
+        if has_other_layout {
             return Err(
                 "the stores began with other regions or members than this one: compare --cluster and \
                  --split-keys. Both sides log this, and either may hold data: back it up before you start the store \

@@ -516,3 +516,25 @@ fn convergent_updates_count_what_they_change() {
     apply_after(&mut object, add(1), (1, 1), &seen).expect("it is a number");
     assert_eq!(object.encode().len(), bytes, "an actor has one entry in a counter");
 }
+
+#[test]
+fn convergent_counters_count_a_written_number_once() {
+    for field in [None, Some(Bytes::from("n"))] {
+        let set = match &field {
+            None => Update::Put("1000".into()),
+            Some(name) => {
+                Update::SetFields(vec![("m".into(), "7".into()), (name.clone(), "1000".into())])
+            }
+        };
+        let written = after(Object::default(), [(set, 1)]);
+        // Store 2 has written the number.
+        let [mut all, second, third] = [1, 2, 3].map(|store| {
+            let (mut object, by) =
+                (written.clone(), Update::Increment { field: field.clone(), by: -1 });
+            apply_after(&mut object, by, (store, 2), &written).expect("it is a number");
+            object
+        });
+        [second, third].iter().for_each(|other| all.join(other));
+        assert_eq!(all.value(field.as_ref()), Some("997".into()), "{field:?}");
+    }
+}

@@ -99,7 +99,7 @@ enum Command {
         /// The store
         store: u64,
     },
-    /// Stages the removal of a store that is lost for good; the others restore its replicas
+    /// Removes a store that is lost, at once and for good; the next plan restores its replicas
     Remove {
         /// The store
         store: u64,

@@ -41,7 +41,7 @@ impl Store {
     /// Marks a store as leaving: it hands off its partitions with the next plan, and leaves once others have its data.
     ///
     /// # Errors
-    /// [`Refusal::NotMember`]
+    /// [`Refusal::NotMember`]; [`Refusal::Empty`] if no other store would stay.
     pub fn leave(&mut self, store: StoreId) -> Result<(), Refusal> {
         self.set_role(store, Role::Leaving)
     }
@@ -70,7 +70,7 @@ impl Store {
     /// Removes a store that will not come back. Its replicas are made anew from the others, with the next plan.
     ///
     /// # Errors
-    /// [`Refusal::NotMember`]
+    /// [`Refusal::NotMember`]; [`Refusal::Empty`] if no other store would stay.
     pub fn remove(&mut self, store: StoreId) -> Result<(), Refusal> {
         self.set_role(store, Role::Removed)
     }
@@ -122,6 +122,7 @@ impl Store {
         }
         self.local.state.ring = plan.ring;
         self.changed(&old);
+        self.announce();
         Ok(())
     }
 
@@ -152,11 +153,20 @@ impl Store {
 
     fn set_role(&mut self, store: StoreId, role: Role) -> Result<(), Refusal> {
         self.check_member(store)?;
+        let stays = |role: Role| matches!(role, Role::Joining | Role::Member);
+        let members = &self.local.state.members;
+        if stays(members[&store].role)
+            && !stays(role)
+            && !members.iter().any(|(id, it)| *id != store && stays(it.role))
+        {
+            return Err(Refusal::Empty);
+        }
         let old = self.local.state.clone();
         if let Some(member) = self.local.state.members.get_mut(&store) {
             (member.role, member.role_version) = (role, member.role_version + 1);
         }
         self.changed(&old);
+        self.announce();
         Ok(())
     }
 }

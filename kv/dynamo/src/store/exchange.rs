@@ -19,8 +19,9 @@ use proto::peer::StoreId;
 use rand::seq::IteratorRandom;
 
 use super::Store;
-use crate::object::digest;
+use crate::object::{Object, digest};
 use crate::ring::key_of;
+use crate::storage::{PAGE_BYTES, objects};
 use crate::tree::HashTree;
 
 /// Number of nodes that one message goes into. The others have their turn in a later exchange.
@@ -83,17 +84,15 @@ impl Store {
     /// Returns the keys below a leaf with digests of their objects.
     fn digests(&mut self, partition: u16, leaf: u16) -> BTreeMap<Bytes, u64> {
         let Some(partitions) = self.partitions() else { return BTreeMap::new() };
-        match self.storage.scan(partitions.leaf_range(partition, leaf), usize::MAX) {
-            Ok(page) => {
-                let digest = |place: &Bytes, bytes: &Bytes| digest(&key_of(place), bytes);
-                let objects = page.objects.iter();
-                objects.map(|(place, it)| (key_of(place), digest(place, &it.encode()))).collect()
-            }
-            Err(error) => {
-                self.fail(&error);
-                BTreeMap::new()
-            }
-        }
+        let with_digest = |(place, object): (Bytes, Object)| {
+            let key = key_of(&place);
+            (key.clone(), digest(&key, &object.encode()))
+        };
+        let digests = self.engine().view().and_then(|view| {
+            let objects = objects(&*view, partitions.leaf_range(partition, leaf));
+            objects.map(|found| found.map(with_digest)).collect::<engine::Result<_>>()
+        });
+        digests.inspect_err(|error| self.fail(error)).unwrap_or_default()
     }
 
     /// Compares another store's digests of a leaf with ours (`digests`), if this store owns the
@@ -128,11 +127,19 @@ impl Store {
 
     /// Sends objects to another store, in pages.
     pub(super) fn serve_wanted(&mut self, from: StoreId, keys: &[Bytes]) {
-        for page in keys.chunks(self.options.page_objects) {
-            let objects = page.iter().map(|key| (key.clone(), self.durable(key).0));
-            let objects: Vec<_> = objects.filter(|(_, object)| !object.is_empty()).collect();
-            let id = self.next_id();
-            self.push(from, id, objects);
+        let (mut page, mut bytes) = (Vec::new(), 0);
+        for (at, key) in keys.iter().enumerate() {
+            let (object, _) = self.durable(key);
+            bytes += key.len() + object.len();
+            page.extend((!object.is_empty()).then(|| (key.clone(), object)));
+            if at + 1 == keys.len()
+                || page.len() >= self.options.page_objects
+                || bytes >= PAGE_BYTES
+            {
+                let id = self.next_id();
+                self.push(from, id, std::mem::take(&mut page));
+                bytes = 0;
+            }
         }
     }
 }

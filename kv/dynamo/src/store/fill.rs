@@ -1,7 +1,7 @@
 //! Data that this store lacks: of a partition that it got, or lost with a disk.
 //!
-//! It fetches the whole partition from every other replica, page by page, while it serves already. Until it
-//! has all, its answers to reads carry a flag, and do not count where others can be asked.
+//! It fetches the whole partition page by page, while it serves already. It asks every other store, since the data may still be
+//! on former replicas alone. Until it has all, its answers to reads carry a flag, and do not count where others can be asked.
 
 use std::collections::BTreeMap;
 
@@ -13,13 +13,13 @@ use proto::peer::StoreId;
 use super::Store;
 use crate::ring::key_of;
 
-/// Pages that are requested in a tick.
+/// Pages that are on their way at a time.
 const PAGES: usize = 8;
 
 /// Transfer of a partition to this store.
 #[derive(Debug)]
 pub(super) struct Fill {
-    /// Replicas that have more, each with the place of its next page.
+    /// Stores that may have more, each with the place of its next page.
     sources: BTreeMap<StoreId, Source>,
 }
 
@@ -36,18 +36,38 @@ impl Store {
         for partition in 0..count {
             let is_missing = self.owns(partition) && !self.local.complete.contains(&partition);
             if is_missing && !self.fills.contains_key(&partition) {
-                let others = self.replicas(partition).iter().filter(|it| **it != self.id());
+                let others = self.local.state.members.keys().filter(|it| **it != self.id());
                 let sources = others.map(|store| (*store, Source::default())).collect();
                 self.fills.insert(partition, Fill { sources });
             }
         }
+        let mut fills = std::mem::take(&mut self.fills);
+        for (partition, fill) in &mut fills {
+            // Of the dead, only the replicas are waited for. Others hand over what they have when they return.
+            let replicas = self.replicas(*partition);
+            fill.sources.retain(|store, _| self.is_alive(*store) || replicas.contains(store));
+        }
+        self.fills = fills;
+        self.request_pages();
+        self.end_fills();
+    }
+
+    fn request_pages(&mut self) {
+        if self.storage.waiting_bytes() > self.options.waiting_bytes_max / 2 {
+            return;
+        }
         let (now, patience) = (self.tick, 4 * self.options.retry_ticks);
+        let is_due = |source: &Source| source.asked_at == 0 || now - source.asked_at >= patience;
+        let sources = self.fills.values().flat_map(|fill| fill.sources.values());
+        let free = PAGES.saturating_sub(sources.filter(|it| !is_due(it)).count());
         let state = &self.local.state;
         let mut requests = Vec::new();
         for (partition, fill) in &mut self.fills {
             for (store, source) in &mut fill.sources {
-                let is_due = source.asked_at == 0 || now - source.asked_at >= patience;
-                if is_due && requests.len() < PAGES && crate::members::is_alive(state, *store) {
+                if is_due(source)
+                    && requests.len() < free
+                    && crate::members::is_alive(state, *store)
+                {
                     source.asked_at = now;
                     let after = source.after.clone();
                     requests.push((*store, Message::Fetch { partition: *partition, after }));
@@ -55,10 +75,9 @@ impl Store {
             }
         }
         requests.into_iter().for_each(|(store, message)| self.send(store, message));
-        self.end_fills();
     }
 
-    /// Marks the partitions that every other replica has sent.
+    /// Marks the partitions that every source has sent.
     fn end_fills(&mut self) {
         let done = self.fills.iter().filter(|(_, fill)| fill.sources.is_empty());
         let done: Vec<u16> = done.map(|(partition, _)| *partition).collect();

@@ -17,7 +17,7 @@
 
 use std::collections::BTreeMap;
 
-use proto::dynamo::{Health, Member, Message, Role, State};
+use proto::dynamo::{Health, Member, Message, Ring, Role, State};
 use proto::peer::StoreId;
 use rand::seq::{IteratorRandom, SliceRandom};
 
@@ -86,6 +86,42 @@ impl Store {
 
     pub(super) fn role(&self) -> Option<Role> {
         self.local.state.members.get(&self.id()).map(|member| member.role)
+    }
+
+    /// Whether a message may be handled: it is not the state of another cluster.
+    ///
+    /// A store that has a ring and knows nobody else may have founded a cluster in the place of a lost disk. Its ring gives
+    /// way to that of any store that knows more, and it fetches its partitions like any store without a disk.
+    pub(super) fn is_of_this_cluster(&mut self, from: StoreId, message: &Message) -> bool {
+        let Message::State { state, .. } = message else { return true };
+        let (ours, theirs) = (self.local.state.ring.replicas.len(), state.ring.replicas.len());
+        if ours == 0 || theirs == 0 || state.ring == self.local.state.ring {
+            return true;
+        }
+        match (self.local.state.members.len() == 1, state.members.len() == 1) {
+            (true, false) if ours == theirs => {
+                self.local.complete.clear();
+                self.local.state.ring = Ring::default();
+                true
+            }
+            (true, false) => {
+                self.out.stop.get_or_insert(format!(
+                    "this store has founded a cluster of {ours} partitions, but belongs to one of {theirs}: \
+                     start it with an empty folder and --join"
+                ));
+                false
+            }
+            (false, true) => {
+                self.send_state(from, false);
+                false
+            }
+            _ => ours == theirs,
+        }
+    }
+
+    /// Sends the state to all living stores, so that an operator's change does not wait for probes.
+    pub(super) fn announce(&mut self) {
+        self.living_others().into_iter().for_each(|store| self.send_state(store, false));
     }
 
     /// Handles a message of gossip or of the failure detector. Returns `false` for any other
@@ -223,6 +259,10 @@ impl Store {
         if let Some(target) = self.detector.round.pop() {
             self.detector.probe = Some((target, self.tick));
             self.ping(target, self.id());
+            if !self.is_alive(target) {
+                // It cannot answer if it knows only a former address of this store.
+                self.send_state(target, true);
+            }
         }
     }
 

@@ -9,7 +9,7 @@
 //! The answer waits until R replicas hold what it says, so that a later read cannot see less. Replicas that
 //! answer late are repaired too, and nothing is sent where replicas agree.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use proto::dynamo::{Message, Receipt};
@@ -31,6 +31,8 @@ pub(super) struct Read {
     merged: Object,
     /// Tick from which on replies of incomplete replicas count.
     retry_at: u64,
+    /// Whether the other stores have been [searched](super::search).
+    is_searched: bool,
     is_answered: bool,
 }
 
@@ -59,16 +61,21 @@ impl Read {
 }
 
 impl Store {
-    pub(super) fn begin_read(&mut self, job: Job) {
+    /// Asks the holders of a key. `searched` is what a search has found, if there was one.
+    pub(super) fn begin_read(&mut self, job: Job, searched: Option<Object>) {
         let id = self.next_id();
         let asked = self.holders(job.partition);
         let key = job.request.key.clone();
-        let (replies, merged) = (BTreeMap::new(), Object::default());
-        let retry_at = self.tick + self.options.retry_ticks;
-        self.reads.insert(
-            id,
-            Read { job, asked: asked.clone(), replies, merged, retry_at, is_answered: false },
-        );
+        let read = Read {
+            job,
+            asked: asked.clone(),
+            replies: BTreeMap::new(),
+            is_searched: searched.is_some(),
+            merged: searched.unwrap_or_default(),
+            retry_at: self.tick + self.options.retry_ticks,
+            is_answered: false,
+        };
+        self.reads.insert(id, read);
         for store in asked {
             self.send(store, Message::Read { id, key: key.clone() });
         }
@@ -84,7 +91,36 @@ impl Store {
             read.replies.insert(from, Replica { object, is_complete, repaired_to: None });
         }
         self.reads.insert(id, read);
-        self.check_read(id);
+        self.search_or_check(id);
+    }
+
+    /// Advances a read, or turns it into a search.
+    fn search_or_check(&mut self, id: u64) {
+        let others = self.reads.get(&id).map(|it| self.stores_to_search(it)).unwrap_or_default();
+        if others.is_empty() {
+            self.check_read(id);
+        } else if let Some(Read { job, merged, .. }) = self.reads.remove(&id) {
+            self.begin_search(job, merged, others);
+        }
+    }
+
+    /// Returns the stores that a read has not asked, if it would now have to believe a replica that is still being filled.
+    fn stores_to_search(&self, read: &Read) -> BTreeSet<StoreId> {
+        let replicas = self.replicas(read.job.partition);
+        let is_due = read.has_all() || read.retry_at <= self.tick;
+        let complete = read.replies.values().filter(|it| it.is_complete).count();
+        let is_short = complete < read.job.request.quorum.replies.of(replicas.len());
+        let is_new = |store| read.replies.get(store).is_some_and(|it| !it.is_complete);
+        if read.is_searched
+            || read.is_answered
+            || !is_due
+            || !is_short
+            || !replicas.iter().any(is_new)
+        {
+            return BTreeSet::new();
+        }
+        let all = self.living_others().into_iter().chain([self.id()]);
+        all.filter(|store| !read.asked.contains(store)).collect()
     }
 
     /// Handles the confirmation of a repair.
@@ -183,8 +219,10 @@ impl Store {
         let now = self.tick;
         let due = self.reads.iter().filter(|(_, read)| read.retry_at == now);
         for id in due.map(|(id, _)| *id).collect::<Vec<_>>() {
-            self.check_read(id);
+            self.search_or_check(id);
         }
+        // A silent replica must not keep answered reads until their deadlines.
+        self.reads.retain(|_, read| !read.is_answered || now < read.retry_at);
         let late = self.reads.iter().filter(|(_, read)| read.job.deadline <= now);
         let late: Vec<u64> = late.map(|(id, _)| *id).collect();
         for id in late {

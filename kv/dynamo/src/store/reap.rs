@@ -35,7 +35,10 @@ impl Store {
     pub(super) fn tick_reap(&mut self) {
         let now = self.tick;
         self.reap.take_if(|reap| reap.deadline <= now);
-        let is_due = now.is_multiple_of(self.options.exchange_ticks) && self.reap.is_none();
+        // A full page that has made progress is followed by the next at once.
+        let has_more = self.reaps_after.is_some_and(|before| before < self.storage.forgotten);
+        let is_due =
+            (has_more || now.is_multiple_of(self.options.exchange_ticks)) && self.reap.is_none();
         let others = self.others();
         if !is_due || !others.iter().all(|store| self.is_alive(*store)) {
             return;
@@ -57,7 +60,10 @@ impl Store {
     /// Returns the oldest notes of tombstones up to a time; none if the engine fails.
     fn tombstone_notes(&mut self, before: u64) -> Vec<(u64, Bytes)> {
         let notes = self.storage.tombstones(before, self.options.page_objects);
-        notes.inspect_err(|error| self.fail(error)).unwrap_or_default()
+        let notes = notes.inspect_err(|error| self.fail(error)).unwrap_or_default();
+        self.reaps_after =
+            (notes.len() == self.options.page_objects).then_some(self.storage.forgotten);
+        notes
     }
 
     /// Returns tombstones of this store's own partitions that are older than `grace_ms`, by user

@@ -104,7 +104,7 @@ impl Store {
             Some(_) => self.refusal(&request, self.partition_of(&place)),
         };
         if let Some(error) = refusal {
-            self.answer(client, Err(error));
+            self.send_outcome(client, Err(error));
             return None;
         }
         let deadline = self.tick + u64::from(ticks.max(1));
@@ -113,7 +113,7 @@ impl Store {
 
     /// Returns the reason why a request cannot succeed now, if there is one.
     fn refusal(&self, request: &Request, partition: u16) -> Option<Error> {
-        if self.reads.len() + self.writes.len() >= self.options.requests_max {
+        if self.unanswered >= self.options.requests_max {
             return Some(Error::Busy);
         }
         let replicas = self.replicas(partition);
@@ -128,17 +128,26 @@ impl Store {
     }
 
     fn coordinate(&mut self, job: Job) {
-        let Op::Update { update, seen } = &job.request.op else { return self.begin_read(job) };
+        self.unanswered += 1;
+        let Op::Update { update, seen } = &job.request.op else {
+            return self.begin_read(job, None);
+        };
         if !self.takes(job.partition) {
             self.answer(job.client, Err(Error::Busy));
         } else if *seen == Seen::Latest || update.needs_read() {
-            self.begin_read(job);
+            self.begin_read(job, None);
         } else {
             self.begin_write(job, None);
         }
     }
 
+    /// Answers a request that this store coordinates.
     pub(super) fn answer(&mut self, client: Client, outcome: Result<Reply>) {
+        self.unanswered = self.unanswered.saturating_sub(1);
+        self.send_outcome(client, outcome);
+    }
+
+    fn send_outcome(&mut self, client: Client, outcome: Result<Reply>) {
         match client {
             Client::Here(tag) => self.out.answers.push((tag, outcome)),
             Client::At(store, id) => {
@@ -177,6 +186,7 @@ impl Store {
                 self.out.answers.push((tag, Err(Error::Unknown)));
             }
         }
+        self.tick_searches();
         self.tick_reads();
         self.tick_writes();
     }

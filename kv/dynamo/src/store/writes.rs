@@ -163,7 +163,10 @@ impl Store {
     pub(super) fn write_pushed(&mut self, from: StoreId, id: u64, receipt: Receipt) {
         let Some(write) = self.writes.get_mut(&id) else { return };
         match receipt {
-            Receipt::Busy => return self.replace(id, from),
+            Receipt::Busy => {
+                self.replace(id, from);
+                return self.check_write(id);
+            }
             Receipt::Received => {}
             Receipt::Durable => {
                 write.durable.insert(from);
@@ -235,6 +238,7 @@ impl Store {
         for (id, store) in silent {
             if store != self.id() {
                 self.replace(id, store);
+                self.check_write(id);
             }
         }
         let late = self.writes.iter().filter(|(_, write)| write.job.deadline <= now);

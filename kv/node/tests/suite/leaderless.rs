@@ -5,11 +5,11 @@ use std::sync::Arc;
 
 use dynamo::{Options, Start, Store};
 use engine::{Cf, Durability, Engine, Memory};
-use proto::dynamo::Message;
+use proto::dynamo::{Message, Role};
 use proto::outcome::Outcome;
 use proto::peer::StoreId;
+use proto::ring::{Change, Seen, Update};
 use proto::ring::{Content, Level, Object, Request as RingRequest, Response as RingResponse};
-use proto::ring::{Seen, Update};
 use proto::store::StoreMessage;
 use tinykv_node::{
     Chunk, Command, Expiry, Failure, Node, Op, Read, Report, Request, RequestError, Response,
@@ -142,6 +142,46 @@ fn a_write_goes_on_while_its_coordinator_cannot_be_reached() {
     }
     assert!(forwarded > 0, "this store has not all keys");
     assert!(answers.len() == 20 && answers.iter().all(|(_, outcome)| outcome.is_ok()));
+}
+
+#[test]
+fn a_command_may_have_more_keys_than_the_store_takes_requests() {
+    let keys: Vec<_> = (0..5000).map(|key| key.to_string().into()).collect();
+    let outcome = Leaderless::new().commands(vec![Read::Exists { cf: Cf::Default, keys }.into()]);
+    assert_eq!(outcome, Ok(vec![Response::Count(0)]));
+}
+
+#[test]
+fn the_only_store_cannot_be_removed() {
+    let mut store = Leaderless::new();
+    store.commands(vec![put("k", "v")]).unwrap();
+    for change in [Change::Remove { store: 1 }, Change::Leave { store: 1 }] {
+        let outcome = store.run(Op::Ring(RingRequest::Stage(change)));
+        assert!(matches!(outcome, Err(RequestError::Refused(_))), "{outcome:?}");
+    }
+    assert_eq!(store.commands(vec![get("k")]), Ok(vec![Response::Value(Some("v".into()))]));
+}
+
+#[test]
+fn only_the_plan_that_was_shown_is_committed() {
+    let engine = Arc::new(Memory::new());
+    let founders = (1..=5).map(|id| (StoreId(id), String::new())).collect();
+    let store = Store::open(Options::new(StoreId(1), 7, Start::Found(founders)), engine).unwrap();
+    let mut state = store.state().clone();
+    let mut node: Node<()> =
+        Node::leaderless(store, Durability::Always, Siblings::Latest, BTreeMap::new());
+    let ask = |node: &mut Node<()>, request| {
+        node.request(Request::new(Op::Ring(request), 10, ()));
+        node.ready().answers.remove(0).1.is_ok()
+    };
+    assert!(ask(&mut node, RingRequest::Stage(Change::Leave { store: 2 })));
+    let other = state.members.get_mut(&StoreId(3)).unwrap();
+    (other.role, other.role_version) = (Role::Leaving, 2);
+    node.step(StoreId(4), StoreMessage::Dynamo(Message::State { state, wants_answer: false }));
+    assert!(!ask(&mut node, RingRequest::Commit { version: 2 }));
+    assert!(
+        ask(&mut node, RingRequest::Plan) && ask(&mut node, RingRequest::Commit { version: 2 })
+    );
 }
 
 #[test]

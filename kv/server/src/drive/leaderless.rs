@@ -1,6 +1,6 @@
 //! Opening of a leaderless store's folder: the engine in `ring/`, beside `DISKS`.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::Arc;
@@ -8,8 +8,9 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use dynamo::{Options, Start, Store};
-use net::transport::identify;
+use net::transport::{Peers, PeersOptions, identify};
 use node::Node;
+use proto::packet::Packet;
 use proto::peer::StoreId;
 
 use super::backend;
@@ -25,11 +26,14 @@ const FOLDER: &str = "ring";
 /// Milliseconds of the ticks for which the core's settings are made.
 const USUAL_TICK_MS: u64 = 100;
 
-/// Maximum size of an object in bytes: a page of them must fit into a frame between stores.
+/// Maximum size of an object in bytes: each change reads, writes and sends all of it.
 const OBJECT_BYTES_MAX: usize = 1 << 20;
 
 /// Delay between attempts to reach the cluster that a store joins.
 const RETRY: Duration = Duration::from_millis(200);
+
+/// Interval at which a store without connections tries the address of `--join`.
+const LOOK_EVERY: Duration = Duration::from_secs(1);
 
 /// Interval between messages that say what a store waits for.
 const TELL_EVERY: Duration = Duration::from_secs(10);
@@ -61,7 +65,7 @@ pub(crate) fn open(config: &mut Config, listener: SocketAddr) -> Result<Opened, 
     let mut disks = Disks::open(config.store_id, &config.path).map_err(on_disks)?;
     if config.join != Join::No {
         // It may come back without its disk, and fetches its data from the others.
-        disks = disks.anonymous();
+        disks = disks.into_anonymous().map_err(on_disks)?;
     }
     let address = match config.cluster.0.get(&config.store_id) {
         Some(address) => address.clone(),
@@ -94,7 +98,7 @@ pub(crate) fn open(config: &mut Config, listener: SocketAddr) -> Result<Opened, 
         Siblings::Refused => node::Siblings::Refused,
     };
     let node = Node::leaderless(store, backend::durability(config), siblings, contacts);
-    Ok(Opened { node, raft: None, engine, disks, layout: 0 })
+    Ok(Opened { node, raft: None, engine, disks, layout: layout_of(config) })
 }
 
 /// Refuses the folder of a leaderless store, for a store of another mode.
@@ -124,15 +128,51 @@ fn options(config: &Config, address: String, start: Start) -> Options {
         suspicion_ticks: ticks(usual.suspicion_ticks),
         retry_ticks: ticks(usual.retry_ticks),
         exchange_ticks: ticks(usual.exchange_ticks),
-        page_objects: 32,
+        page_objects: 256,
         ..usual
     }
 }
 
+/// Returns a hash of the settings that decide how all stores place and merge objects.
+fn layout_of(config: &Config) -> u64 {
+    let prefixes: BTreeSet<String> = config.ring_last_write_wins.0.iter().cloned().collect();
+    peer::layout_hash([config.ring_copies.to_string()].into_iter().chain(prefixes))
+}
+
+/// Returns the options with which a store asks who is at an address.
+fn asking_options(config: &Config) -> PeersOptions {
+    let disks = Disks::forgetful(config.store_id).anonymous();
+    peer::options(config, disks, layout_of(config), Arc::default(), Arc::default())
+}
+
+/// Returns the task that looks for a known member at the address of `--join`, in case all have moved since they last met.
+pub(super) fn find_moved_member(
+    config: &Config,
+    peers: Arc<Peers<Packet>>,
+) -> Option<impl Future<Output = ()> + Send + use<>> {
+    let (Join::At(address), true) = (config.join.clone(), config.is_leaderless()) else {
+        return None;
+    };
+    let options = asking_options(config);
+    Some(async move {
+        loop {
+            tokio::time::sleep(LOOK_EVERY).await;
+            let known = peers.status();
+            if known.iter().any(|it| it.connected) {
+                continue;
+            }
+            if let Ok(store) = identify(&address, &options).await
+                && known.iter().any(|it| it.id == store)
+            {
+                peers.meet(store, &address);
+            }
+        }
+    })
+}
+
 /// Returns the id of the store at an address, once that answers.
 fn wait_for_member(config: &Config, address: &str) -> Result<u64, StartError> {
-    let options =
-        peer::options(config, Disks::forgetful(config.store_id), 0, Arc::default(), Arc::default());
+    let options = asking_options(config);
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     runtime.block_on(async {
         let mut told: Option<Instant> = None;

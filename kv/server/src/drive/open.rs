@@ -234,27 +234,16 @@ fn first_regions(config: &Config) -> Vec<Region> {
 
 /// Returns a hash of the first regions; 0 if they have changed since.
 fn layout_of(store: &Store<RawMachine>) -> u64 {
-    // FNV-1a: the hash must be the same in every build.
-    let mut hash: u64 = 0xcbf2_9ce4_8422_2325;
-    let mut add = |bytes: &[u8]| {
-        let len = (bytes.len() as u64).to_be_bytes();
-        for byte in len.iter().chain(bytes) {
-            hash = (hash ^ u64::from(*byte)).wrapping_mul(0x0100_0000_01b3);
-        }
-    };
     if !store.is_as_founded() {
         return 0;
     }
-    for region in store.regions().filter_map(|id| store.region(id)) {
-        add(&region.id.0.to_be_bytes());
-        add(&region.start);
-        add(&region.end);
+    let regions = store.regions().filter_map(|id| store.region(id));
+    crate::peer::layout_hash(regions.flat_map(|region| {
         // The voters too: stores that founded separate regions would serve different data under one id.
-        for peer in &region.peers {
-            add(&peer.store.0.to_be_bytes());
-        }
-    }
-    hash
+        let voters = region.peers.iter().map(|peer| peer.store.0.to_be_bytes().to_vec());
+        let keys = [&region.id.0.to_be_bytes()[..], &region.start, &region.end].map(<[u8]>::to_vec);
+        keys.into_iter().chain(voters)
+    }))
 }
 
 /// The size of the log's files. A store writes three of them when it first starts, so short-lived stores

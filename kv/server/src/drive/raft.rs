@@ -168,6 +168,7 @@ impl Cluster {
         let sockets = socket_threads(config)?;
         let handle = sockets.as_ref().unwrap_or(&runtime).handle();
         let peers = Arc::new(Peers::start(handle, listener, options, deliver)?);
+        super::leaderless::find_moved_member(config, Arc::clone(&peers)).map(|it| handle.spawn(it));
         let (tasks, tasks_out) = mpsc::unbounded_channel();
         let (writes, writes_out) = mpsc::unbounded_channel();
         let (scheduler, scheduler_out) = mpsc::unbounded_channel();
@@ -245,6 +246,18 @@ impl Cluster {
         }
         let others = self.peers.status();
         Err(others.into_iter().find(|it| it.id == leader.store.0).and_then(|it| it.native))
+    }
+
+    /// Returns the stores of the first region to which this one has no connection. Schedulers have no other region.
+    pub(crate) async fn lost_members(&self) -> Vec<u64> {
+        let first =
+            self.inspect(Detail::Regions).await.and_then(|it| it.status.regions.into_iter().next());
+        let members = first.iter().flat_map(|it| &it.region.peers).map(|peer| peer.store.0);
+        let others = self.peers.status();
+        let is_lost = |id: &u64| {
+            *id != self.store_id.0 && !others.iter().any(|it| it.id == *id && it.connected)
+        };
+        members.filter(is_lost).collect()
     }
 
     /// Transfers leadership of all led regions, which avoids elections. Gives up after

@@ -36,14 +36,17 @@ pub(super) fn alarms(context: &Context, inspection: Option<&Inspection>) -> Vec<
     if let Mode::Cluster(cluster) = &context.mode {
         // A store that was removed from all regions is no longer expected to answer.
         let regions = || inspection.into_iter().flat_map(|it| &it.status.regions);
+        let ring =
+            || inspection.into_iter().flat_map(|it| &it.status.ring).flat_map(|it| &it.stores);
         let is_member = |store| {
-            context.config.is_leaderless()
+            ring().any(|it| it.id == store && it.role != "removed")
                 || regions().flat_map(|it| &it.region.peers).any(|peer| peer.store.0 == store)
         };
         let lost =
             cluster.peers.status().into_iter().filter(|it| !it.connected && is_member(it.id));
+        let noun = if context.scheduling.get().is_some() { "scheduler" } else { "store" };
         conditions
-            .extend(lost.map(|it| ("store", Some(format!("store {} is not connected", it.id)))));
+            .extend(lost.map(|it| ("store", Some(format!("{noun} {} is not connected", it.id)))));
     }
     conditions
         .into_iter()

@@ -87,6 +87,19 @@ impl Disks {
         Disks { own: 0, ..self }
     }
 
+    /// The same for good, also in later starts.
+    ///
+    /// # Errors
+    /// Those of the file system.
+    pub(crate) fn into_anonymous(self) -> io::Result<Disks> {
+        let was_anonymous = self.own == 0;
+        let disks = self.anonymous();
+        if !was_anonymous {
+            disks.save(&disks.known.lock())?;
+        }
+        Ok(disks)
+    }
+
     /// Creates numbers that are not stored.
     #[must_use]
     pub(crate) fn forgetful(store: u64) -> Disks {

@@ -15,6 +15,7 @@ mod crashes;
 mod damage;
 mod history;
 mod hostile;
+mod leaderless;
 mod leaders;
 mod lease;
 mod linear;

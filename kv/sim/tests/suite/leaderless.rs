@@ -1,0 +1,209 @@
+//! Leaderless stores under changes and loads beyond those of the course's stages.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use bytes::Bytes;
+use dynamo::{Claim, Level, Object, Seen, Start, Update, claim};
+use proto::dynamo::{Message, Ring};
+use proto::peer::StoreId;
+use sim_testkit::leaderless::{TICK, World, get, options, put, seeds, texts, update};
+use sim_testkit::lone::{Lone, after, value};
+use tinykv_sim::queue::SECOND;
+
+fn keys(count: usize) -> impl Iterator<Item = String> {
+    (0..count).map(|number| format!("k{number}"))
+}
+
+fn write_all(world: &mut World, count: usize) {
+    keys(count).for_each(|key| drop(world.call(1, put(&key, "v", Level::All)).unwrap()));
+}
+
+fn commit(world: &mut World) {
+    world.until("all know the same", |world| world.disagreement().is_none());
+    let plan = world.store(1).plan().unwrap();
+    world.with_store(1, |it| it.commit(plan)).unwrap();
+}
+
+/// Reads and removes all keys at once, while their partitions move.
+fn check_while_moving(world: &mut World, store: u64, count: usize) {
+    let version = world.store(1).state().ring.version;
+    world.until("it has the ring", |world| world.store(store).state().ring.version == version);
+    let delete = |key: &str| update(key, Update::Delete, Seen::Latest, Level::Quorum);
+    let mut tags = Vec::new();
+    for (number, key) in keys(count).enumerate() {
+        let is_read = number % 2 == 0;
+        tags.push((
+            is_read,
+            world.request(store, if is_read { get(&key, Level::Quorum) } else { delete(&key) }),
+        ));
+        world.pass(TICK / 10);
+    }
+    world.pass(2 * SECOND);
+    for (number, (is_read, tag)) in tags.into_iter().enumerate() {
+        let reply = world.outcome(tag).unwrap().unwrap();
+        let is_right = if is_read { reply.object.siblings() == ["v"] } else { reply.changed == 1 };
+        assert!(is_right, "SEED={} k{number}: {reply:?}", world.seed);
+    }
+}
+
+#[test]
+fn all_replicas_are_replaced_by_one_plan() {
+    for seed in seeds(3) {
+        let mut world = World::new(seed, 3);
+        write_all(&mut world, 300);
+        (4..=6).for_each(|store| world.join(store));
+        world.until("all are known", |world| world.store(1).state().members.len() == 6);
+        (1..=3).for_each(|store| world.with_store(1, |it| it.leave(StoreId(store))).unwrap());
+        commit(&mut world);
+        check_while_moving(&mut world, 5, 300);
+    }
+}
+
+#[test]
+fn plans_follow_each_other_before_any_data_has_moved() {
+    for seed in seeds(3) {
+        let mut world = World::new(seed, 1);
+        write_all(&mut world, 300);
+        (2..=7).for_each(|store| world.join(store));
+        world.until("all are known", |world| world.store(1).state().members.len() == 7);
+        for _ in 0..4 {
+            let plan = world.store(1).plan().unwrap();
+            world.with_store(1, |it| it.commit(plan)).unwrap();
+        }
+        check_while_moving(&mut world, 5, 300);
+    }
+}
+
+#[test]
+fn answered_requests_do_not_wait_for_a_dead_replica() {
+    let mut world = World::with(1, 3, |options| options.requests_max = 8);
+    world.crash(3, None);
+    for key in keys(20) {
+        world.call(1, put(&key, "v", Level::Quorum)).unwrap();
+        world.call(1, get(&key, Level::Quorum)).unwrap();
+    }
+    world.pass(5 * TICK);
+    assert!(!world.store(1).has_requests());
+}
+
+#[test]
+fn a_store_that_founds_a_cluster_in_the_place_of_its_disk_gives_way() {
+    for is_member in [false, true] {
+        let mut world = World::new(1, 3);
+        write_all(&mut world, 40);
+        world.join(4);
+        world.until("it is known", |world| world.store(1).state().members.len() == 4);
+        if is_member {
+            commit(&mut world);
+        }
+        world.converge();
+        let ring = world.store(1).state().ring.clone();
+        world.crash(4, None);
+        world.pass(SECOND);
+        world.add(options(4, Start::Found(vec![(StoreId(4), "rack 4".to_owned())])));
+        world.until("it knows the others", |world| world.store(4).state().members.len() == 4);
+        assert_eq!(world.store(4).status().incomplete > 0, is_member);
+        world.converge();
+        assert_eq!(world.store(4).state().ring, ring);
+        assert!(keys(40).all(|key| world.holders(&key).len() == 3));
+    }
+}
+
+#[test]
+fn many_tombstones_go_within_one_interval() {
+    let mut world = World::with(1, 3, |options| options.exchange_ticks = 10 * SECOND / TICK);
+    write_all(&mut world, 100);
+    for key in keys(100) {
+        world.call(1, update(&key, Update::Delete, Seen::Latest, Level::All)).unwrap();
+    }
+    world.pass(35 * SECOND);
+    assert_eq!(keys(100).find(|key| !world.holders(key).is_empty()), None);
+}
+
+#[test]
+fn a_page_has_few_large_objects() {
+    let mut lone = Lone::new(3, |options| options.partitions = 1);
+    let large = after(Object::default(), [(Update::Put(vec![0; 600_000].into()), 1)]);
+    keys(8).for_each(|key| drop(lone.push(&key, &large)));
+    let mut sent = lone.step(2, Message::Fetch { partition: 0, after: Bytes::new() });
+    sent.extend(lone.step(2, Message::Want { keys: keys(8).map(Bytes::from).collect() }));
+    let counts = sent.iter().map(|(_, message)| match message {
+        Message::Page { objects, next: Some(_), .. } | Message::Push { objects, .. } => {
+            objects.len()
+        }
+        other => panic!("{other:?}"),
+    });
+    assert_eq!(counts.collect::<Vec<_>>(), [2; 5]);
+}
+
+#[test]
+fn a_key_whose_last_write_wins_is_removed_once() {
+    let mut world = World::new(1, 3);
+    world.call(1, put("last/k", "v", Level::All)).unwrap();
+    let delete = update("last/k", Update::Delete, Seen::Latest, Level::All);
+    assert_eq!([(); 2].map(|()| world.call(1, delete.clone()).unwrap().changed), [1, 0]);
+}
+
+#[test]
+fn a_counter_survives_being_set_again_and_again() {
+    let mut object = value("0");
+    for round in 1..50 {
+        let steps = [Update::Put("5".into()), Update::Increment { field: None, by: 1 }];
+        object = after(object, steps.map(|step| (step, round)));
+        assert_eq!(texts(object.siblings()), ["6"]);
+    }
+    assert!(object.encode().len() < 200, "its vector does not grow");
+}
+
+#[test]
+fn a_hash_of_passing_counters_stops_growing() {
+    let mut object = Object::default();
+    for round in 1..2000 {
+        let name = Bytes::from(format!("f{round}"));
+        let increment = Update::Increment { field: Some(name.clone()), by: 1 };
+        let set = Update::SetFields(vec![(name.clone(), "5".into())]);
+        object = after(object, [(set, round), (increment, round)]);
+        assert_eq!(object.value(Some(&name)), Some("6".into()));
+        object = after(object, [(Update::RemoveFields(vec![name]), round)]);
+    }
+    assert!(object.encode().len() < 8000, "{}", object.encode().len());
+}
+
+#[test]
+fn a_dead_store_that_is_replaced_delays_no_fill() {
+    let mut world = World::new(1, 3);
+    write_all(&mut world, 40);
+    world.crash(3, None);
+    world.join(4);
+    world.until("it is known", |world| world.store(1).state().members.len() == 4);
+    world.with_store(1, |it| it.replace_store(StoreId(3), StoreId(4))).unwrap();
+    let plan = world.store(1).plan().unwrap();
+    world.with_store(1, |it| it.commit(plan)).unwrap();
+    let version = world.store(1).state().ring.version;
+    world.until("it has the ring", |world| world.store(4).state().ring.version == version);
+    world.until("it has the data", |world| world.store(4).status().incomplete == 0);
+    assert!(keys(40).all(|key| world.holders(&key).contains(&4)));
+}
+
+fn claim_of(racks: impl Iterator<Item = String>) -> Claim {
+    let stores = (1..).map(StoreId).zip(racks).collect();
+    Claim { partitions: 64, copies: 3, stores, replaced: BTreeMap::new() }
+}
+
+#[test]
+fn replicas_are_in_distinct_zones_whatever_their_racks() {
+    let claims = claim_of((0..6).map(|store| format!("rack={},zone={}", store % 2, store / 2)));
+    for replicas in claim(&Ring::default(), &claims).replicas {
+        let zones: BTreeSet<u64> = replicas.iter().map(|store| (store.0 - 1) / 2).collect();
+        assert_eq!(zones.len(), 3, "{replicas:?}");
+    }
+}
+
+#[test]
+fn a_store_that_replaces_two_others_holds_each_partition_once() {
+    let old = claim(&Ring::default(), &claim_of((1..=3).map(|it| it.to_string())));
+    let mut claims = claim_of((1..=4).map(|it| it.to_string()));
+    claims.stores.retain(|store, _| store.0 > 2);
+    claims.replaced = [1, 2].map(|store| (StoreId(store), StoreId(4))).into();
+    assert!(claim(&old, &claims).replicas.iter().all(|it| it.len() == 2 && it[0] != it[1]));
+}
