@@ -97,7 +97,10 @@ pub(super) static ALL: &[Function] = &[
             |it: NaiveDateTime| week(it.date(), a.get(1).map_or(0, Value::to_i64) | WEEK_FROM_ONE);
         ok(a[0].to_datetime().map(weeks).map(|(year, week)| i64::from(year) * 100 + week))
     }),
-    Strict.of("from_days", 1..=1, DATE, |a| ok(day_of_year(1, a[0].to_i64().saturating_sub(365)))),
+    Strict.of("from_days", 1..=1, DATE, |a| match a[0].to_i64() {
+        ..366 => ok(Type::Date.zero()),
+        days => ok(day_of_year(1, days - 365)),
+    }),
     Strict.of("makedate", 2..=2, DATE, |a| {
         ok(day_of_year(notation::full_year(a[0].to_i64()), a[1].to_i64()))
     }),
@@ -132,10 +135,17 @@ pub(super) static ALL: &[Function] = &[
     Strict.of("microsecond", 1..=1, INT, |a| ok(a[0].to_time().map(|it| it.abs() % SECOND))),
     // Unlike the four above, EXTRACT keeps the sign.
     Strict.of("extract_time", 2..=2, INT, |a| {
-        ok(a[0].to_time().map(|it| match Unit::named(&a[1]) {
-            Unit::Micros(HOUR) => it / HOUR,
-            Unit::Micros(unit @ (MINUTE | SECOND)) => it / unit % 60,
-            _ => it % SECOND,
+        ok(a[0].to_time().map(|it| {
+            let (hour, minute, second) = (it / HOUR, it / MINUTE % 60, it / SECOND % 60);
+            match &*a[1].to_text() {
+                "hour" => hour,
+                "minute" => minute,
+                "second" => second,
+                "hour_minute" => hour * 100 + minute,
+                "hour_second" => (hour * 100 + minute) * 100 + second,
+                "minute_second" => minute * 100 + second,
+                _ => it % SECOND,
+            }
         }))
     }),
     Strict.of("time_to_sec", 1..=1, INT, |a| ok(a[0].to_time().map(|it| it / SECOND))),

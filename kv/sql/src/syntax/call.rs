@@ -20,6 +20,9 @@ const COMPOUND_UNITS: [&str; 7] = [
     "minute_second",
 ];
 
+/// The compound units that `EXTRACT` takes.
+const EXTRACTED_UNITS: [&str; 4] = ["year_month", "hour_minute", "hour_second", "minute_second"];
+
 impl Parser<'_> {
     /// Parses what follows the name of a function.
     pub(super) fn call(&mut self, name: &str) -> Result<Expr> {
@@ -126,12 +129,14 @@ impl Parser<'_> {
     }
 
     fn extract(&mut self) -> Result<Expr> {
-        let unit = if self.eat("YEAR_MONTH") { "year_month" } else { self.unit()? };
+        let unit = match self.choose(EXTRACTED_UNITS.map(|it| (it, it))) {
+            Some(unit) => unit,
+            None => self.unit()?,
+        };
         let operand = self.after("FROM", Self::expr)?;
         Ok(match unit {
-            "hour" | "minute" | "second" | "microsecond" => {
-                Expr::call("extract_time", [operand, Expr::literal(unit)])
-            }
+            "hour" | "minute" | "second" | "microsecond" | "hour_minute" | "hour_second"
+            | "minute_second" => Expr::call("extract_time", [operand, Expr::literal(unit)]),
             _ => Expr::call(unit, [operand]),
         })
     }

@@ -89,4 +89,4 @@ macro_rules! scripts {
 scripts!(json, alter, views, strict, dates, collations, mixed, limits, random, frames);
 scripts!(foreign_keys, zones, lenient, generated, temporary, clauses, catalog);
 scripts!(comparisons, functions, assignments, library, statements, introspection, latin1, dialects);
-scripts!(prefixes, parameters, names, words, sessions, outer_aggregates);
+scripts!(prefixes, parameters, names, words, sessions, outer_aggregates, patterns);
