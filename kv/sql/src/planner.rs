@@ -139,6 +139,8 @@ pub(crate) struct Planner<'a> {
     queries: usize,
     /// The number of references to tables.
     pub(crate) tables: usize,
+    /// Whether a query has `FOR UPDATE`.
+    pub(crate) locks_exclusively: bool,
 }
 
 impl<'a> Planner<'a> {
@@ -164,6 +166,7 @@ impl<'a> Planner<'a> {
             nodes: 0,
             queries: 0,
             tables: 0,
+            locks_exclusively: false,
         }
     }
 

@@ -26,8 +26,8 @@ use crate::error::{Error, Result, bail, error, public};
 use crate::instance::{Instance, Process};
 use crate::result::{Done, Sink};
 use crate::store::{LocalRows, NamedLocks, Txn};
+use crate::syntax::Parsed;
 use crate::syntax::ast::{self, Data, Show, Statement};
-use crate::syntax::{Dialect, Parsed};
 use data::Request;
 use variables::Variables;
 
@@ -50,6 +50,8 @@ pub struct Session {
     is_read_only: bool,
     /// Whether the open transaction stands for `LOCK TABLES ... READ`.
     has_table_locks: bool,
+    /// Whether `LOCK TABLES ... WRITE` was skipped, and nothing has ended it since.
+    has_skipped_locks: bool,
     locks: NamedLocks,
     /// The temporary tables, and their rows once there has been one.
     temporary: Tables,
@@ -58,8 +60,8 @@ pub struct Session {
     savepoints: Vec<(String, Option<usize>)>,
     /// Settings of `SET TRANSACTION` for the next one.
     next_transaction: Option<Variables>,
-    /// The texts of `PREPARE`, by name.
-    named: BTreeMap<String, (Vec<u8>, Dialect)>,
+    /// The statements of `PREPARE`, by name.
+    named: BTreeMap<String, named::Named>,
     plans: plans::Plans,
     templates: templates::Templates,
     last_insert_id: u64,
@@ -103,6 +105,7 @@ impl Session {
             locks,
             process,
             has_table_locks: false,
+            has_skipped_locks: false,
             temporary: Tables::new(),
             local_rows: None,
             user: String::new(),
@@ -268,7 +271,7 @@ impl Session {
     pub(crate) fn reset(&mut self) {
         self.take_transaction();
         self.variables = Variables::with_idle_seconds(self.instance.idle_seconds());
-        (self.next_transaction, self.last_insert_id) = Default::default();
+        (self.next_transaction, self.last_insert_id, self.has_skipped_locks) = Default::default();
         self.locks.release_all();
         self.drop_temporary_tables();
         self.named.clear();
@@ -282,6 +285,10 @@ impl Session {
         self.database = Some(name.to_owned());
         self.publish(None);
         Ok(())
+    }
+
+    pub(crate) fn database(&self) -> Option<Arc<str>> {
+        self.database.as_deref().map(Arc::from)
     }
 
     pub(crate) fn is_in_transaction(&self) -> bool {
@@ -334,7 +341,7 @@ impl Session {
             Statement::LockTables { names, is_read_only } => {
                 self.lock_tables(names, *is_read_only)?
             }
-            Statement::UnlockTables if self.has_table_locks => drop(self.take_transaction()),
+            Statement::UnlockTables => self.unlock_tables()?,
             Statement::Do(exprs) => {
                 drop(self.query(ast::Body::Values(vec![exprs.clone()]).into(), request)?)
             }
@@ -343,7 +350,7 @@ impl Session {
                 return self.execute_named(name, values, request, sink);
             }
             Statement::Flush => self.commit_unless_locked()?,
-            Statement::UnlockTables | Statement::Nothing => {}
+            Statement::Nothing => {}
         }
         Ok(Done::default())
     }

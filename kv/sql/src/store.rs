@@ -106,9 +106,9 @@ impl Store {
         self.txns.snapshot(self.txns.timestamp().await?).get(catalog::VERSION_KEY).await.map(drop)
     }
 
-    /// Waits for a time, unless interrupted.
+    /// Waits for a time, unless it is interrupted or the client leaves.
     pub(crate) fn sleep(&self, time: Duration, interrupt: &Interrupt) -> Result<()> {
-        self.wait(interrupt, async { tokio::time::sleep(time).await })
+        interrupt.block_for_client(&self.runtime, async { tokio::time::sleep(time).await })
     }
 
     /// Runs one writing statement as a transaction, and repeats it after conflicts.

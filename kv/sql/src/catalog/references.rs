@@ -71,6 +71,13 @@ impl References {
         self.by_parent.get(&parent.id).map_or(&[], Vec::as_slice)
     }
 
+    /// Whether a foreign key refers to the primary key of the table with an id.
+    pub(crate) fn is_row_referenced(&self, table: u64) -> bool {
+        let mut parents =
+            self.by_parent.get(&table).into_iter().flatten().flat_map(|it| &it.parent);
+        parents.any(|it| it.index.is_none())
+    }
+
     /// Returns the tables whose new foreign keys to a table are being checked.
     pub(crate) fn pending(&self, parent: &Table) -> &[Arc<Table>] {
         self.pending.get(&parent.name).map_or(&[], Vec::as_slice)

@@ -54,6 +54,11 @@ pub fn row_key(table: u64, handle: &[u8]) -> Vec<u8> {
     [&table_prefix(table)[..], b"_r", handle].concat()
 }
 
+/// Returns the id in a [`table_prefix`].
+pub(crate) fn table_of(key: &[u8]) -> Option<u64> {
+    Some(u64::from_be_bytes(*key.strip_prefix(b"t")?.first_chunk()?) ^ (1 << 63))
+}
+
 pub(crate) fn is_temporary(key: &[u8]) -> bool {
     key.starts_with(TEMPORARY_KEYS)
 }

@@ -65,6 +65,12 @@ impl Draft {
         if changes.iter().any(|it| matches!(it, Change::Convert(_))) {
             draft.convert_columns();
         }
+        let is_old = |at: usize| old.columns.iter().any(|it| it.id == draft.table.columns[at].id);
+        if !old.columns.is_empty() {
+            // A new column does not continue the counter of a dropped one.
+            draft.next_id =
+                draft.next_id.or(draft.table.auto_increment().filter(|at| !is_old(*at)).map(|_| 1));
+        }
         draft.drop_constraints(changes)?;
         draft.rename_indexes(changes)?;
         draft.drop_hidden_columns(old);

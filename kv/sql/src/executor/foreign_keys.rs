@@ -54,6 +54,17 @@ impl<'a> Executor<'a> {
         is_reached
     }
 
+    /// Locks a row that a query has selected. As in InnoDB, it gets no new children meanwhile.
+    pub(super) fn lock_row(&mut self, key: Bytes) -> Result<()> {
+        let tables = self.references.zip(key::table_of(&key));
+        let txn = self.txn()?;
+        if txn.follows_commits() && tables.is_some_and(|(all, table)| all.is_row_referenced(table))
+        {
+            txn.withdraw(&key)?;
+        }
+        txn.lock(key)
+    }
+
     fn references_of(&self, table: &Table) -> Option<&'a References> {
         self.references.filter(|it| {
             !(it.from(table).is_empty() && it.to(table).is_empty() && it.pending(table).is_empty())
@@ -182,6 +193,7 @@ impl<'a> Executor<'a> {
             if !is_ahead && self.txn()?.get(&key)?.is_some() {
                 return self.txn()?.rely_on(&key);
             }
+            self.txn()?.miss(key)?;
         }
         Err(orphan(link))
     }

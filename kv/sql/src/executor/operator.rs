@@ -79,7 +79,7 @@ impl<'a> Executor<'a> {
             Operator::Lock(slots) => self.run(input, &mut |executor| {
                 for value in executor.save(slots) {
                     if let Value::Bytes(key) = value {
-                        executor.txn()?.lock(key)?;
+                        executor.lock_row(key)?;
                     }
                 }
                 consume(executor)

@@ -57,8 +57,8 @@ impl Processes {
         let process = Process {
             id,
             peer,
+            interrupt: Interrupt::of_client(socket.as_ref()),
             socket,
-            interrupt: Interrupt::default(),
             activity: Mutex::default(),
         };
         Ok(by_id.entry(id).or_insert(Arc::new(process)).clone())

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, HashMap};
 use std::mem::take;
 use std::rc::Rc;
+use std::sync::Arc;
 
 use super::login;
 use super::packet::{Packets, Transport};
@@ -10,6 +11,7 @@ use super::request::{self, Command};
 use super::response::{self, Status};
 use super::wire::{capability, put_length};
 use crate::catalog::quote_name;
+use crate::datum::Charset;
 use crate::error::{Error, Kind, Result, bail, error, public};
 use crate::result::{Done, ResultColumn, Sink};
 use crate::session::Session;
@@ -35,6 +37,7 @@ struct Connection<'a> {
 
 struct Prepared {
     parsed: Rc<Parsed>,
+    database: Option<Arc<str>>,
     text_bytes: usize,
     types: Vec<[u8; 2]>,
 }
@@ -43,6 +46,7 @@ struct Prepared {
 struct ResultWriter<'c, 'a> {
     packets: &'c mut Packets<'a>,
     status: Status,
+    charset: Charset,
     encode: RowEncoder,
     row: Vec<u8>,
     columns: Vec<ResultColumn>,
@@ -105,12 +109,13 @@ impl Connection<'_> {
             Command::Prepare(text) => self.prepare(text),
             Command::Execute { statement, parameters } => {
                 let long_data = self.long_data.remove(&statement).unwrap_or_default();
-                let Prepared { parsed, types, .. } = self.statement(statement)?;
-                let (parsed, parameters) = (
-                    parsed.clone(),
-                    request::parameters(parameters, parsed.parameters, types, &long_data)?,
-                );
-                self.execute(&parsed, &parameters, response::binary_row, false)
+                let Prepared { parsed, database, types, .. } = self.statement(statement)?;
+                let values = request::parameters(parameters, parsed.parameters, types, &long_data)?;
+                let (parsed, database) = (parsed.clone(), database.clone());
+                let execute = |session: &mut Session, sink: &mut dyn Sink| {
+                    session.execute_prepared(&parsed, database.as_deref(), &values, sink).map(Some)
+                };
+                self.respond(response::binary_row, false, execute).map(drop)
             }
             Command::LongData { statement, parameter, data } => {
                 self.append(statement, parameter, data)
@@ -147,8 +152,8 @@ impl Connection<'_> {
                     Script::new(format!("SELECT * FROM {}", quote_name(&table)).as_bytes())?
                         .only()?;
                 for column in self.session.prepare(&query)? {
-                    self.packets
-                        .send(&[response::column(&column), vec![response::NULL]].concat())?;
+                    let column = response::column(&column, self.session.results_charset());
+                    self.packets.send(&[column, vec![response::NULL]].concat())?;
                 }
                 self.packets.send(&response::eof(self.status()))
             }
@@ -182,7 +187,10 @@ impl Connection<'_> {
 
     fn execute_text(&mut self, parsed: &Parsed, has_more_results: bool) -> Result<()> {
         let file = parsed.local_file().map(|name| self.receive_file(name)).transpose()?;
-        self.execute(parsed, file.as_slice(), response::text_row, has_more_results)
+        self.respond(response::text_row, has_more_results, |session, sink| {
+            session.execute_as(parsed, &parsed.summary, file.as_slice(), sink).map(Some)
+        })
+        .map(drop)
     }
 
     /// Fetches the file of `LOAD DATA LOCAL` from the client. It is kept whole, since the statement may be repeated.
@@ -214,19 +222,6 @@ impl Connection<'_> {
         }
     }
 
-    fn execute(
-        &mut self,
-        parsed: &Parsed,
-        parameters: &[Value],
-        encode: RowEncoder,
-        has_more_results: bool,
-    ) -> Result<()> {
-        self.respond(encode, has_more_results, |session, sink| {
-            session.execute_as(parsed, &parsed.summary, parameters, sink).map(Some)
-        })
-        .map(drop)
-    }
-
     /// Sends the result of a statement. Returns `false` if `execute` has declined it.
     fn respond(
         &mut self,
@@ -238,6 +233,7 @@ impl Connection<'_> {
         let mut writer = ResultWriter {
             packets: &mut self.packets,
             status,
+            charset: self.session.results_charset(),
             encode,
             columns: Vec::new(),
             row: Vec::new(),
@@ -276,12 +272,18 @@ impl Connection<'_> {
             ResultColumn { name: "?".to_owned(), ty: Type::TEXT, ..ResultColumn::default() },
             self.status(),
         );
-        send_columns(&mut self.packets, &vec![parameter; parsed.parameters], status)?;
+        let charset = self.session.results_charset();
+        send_columns(&mut self.packets, &vec![parameter; parsed.parameters], status, charset)?;
         self.statements.insert(
             self.last_statement.into(),
-            Prepared { parsed, text_bytes: text.len(), types: Vec::new() },
+            Prepared {
+                parsed,
+                database: self.session.database(),
+                text_bytes: text.len(),
+                types: Vec::new(),
+            },
         );
-        send_columns(&mut self.packets, &columns, status)
+        send_columns(&mut self.packets, &columns, status, charset)
     }
 
     /// Takes a part of a parameter. The command has no response.
@@ -339,7 +341,7 @@ impl Sink for ResultWriter<'_, '_> {
         put_length(&mut count, columns.len() as u64);
         self.packets.send(&count)?;
         self.columns = columns;
-        Ok(send_columns(self.packets, &self.columns, self.status)?)
+        Ok(send_columns(self.packets, &self.columns, self.status, self.charset)?)
     }
 
     fn row(&mut self, row: &[Value]) -> public::Result<()> {
@@ -349,7 +351,12 @@ impl Sink for ResultWriter<'_, '_> {
     }
 }
 
-fn send_columns(packets: &mut Packets<'_>, columns: &[ResultColumn], status: Status) -> Result<()> {
-    columns.iter().try_for_each(|it| packets.send(&response::column(it)))?;
+fn send_columns(
+    packets: &mut Packets<'_>,
+    columns: &[ResultColumn],
+    status: Status,
+    charset: Charset,
+) -> Result<()> {
+    columns.iter().try_for_each(|it| packets.send(&response::column(it, charset)))?;
     if columns.is_empty() { Ok(()) } else { packets.send(&response::eof(status)) }
 }

@@ -110,7 +110,7 @@ pub(super) fn parameters(
         *types = reader.bytes(2 * count)?.as_chunks().0.to_vec();
     }
     let mut value = |at: usize| match long_data.get(&at) {
-        Some(bytes) => Ok(Value::of_string(bytes)),
+        Some(bytes) => Ok(string(bytes, types.get(at).map_or(field::STRING, |it| it[0]))),
         None if nulls[at / 8] >> (at % 8) & 1 == 1 => Ok(Value::Null),
         None => parameter(&mut reader, *types.get(at).ok_or_else(malformed)?),
     };
@@ -138,8 +138,15 @@ fn parameter(reader: &mut Reader<'_>, [ty, flags]: [u8; 2]) -> Result<Value> {
         field::DATE | field::DATETIME | field::TIMESTAMP | field::TIME => {
             temporal(Reader(reader.string()?), ty)
         }
-        _ => Value::of_string(reader.string()?),
+        _ => string(reader.string()?, ty),
     })
+}
+
+fn string(bytes: &[u8], ty: u8) -> Value {
+    match ty {
+        field::TINY_BLOB..=field::BLOB => Value::Bytes(bytes.to_vec().into()),
+        _ => Value::of_string(bytes),
+    }
 }
 
 fn finite(double: f64) -> Result<Value> {

@@ -5,7 +5,7 @@ use chrono::Datelike;
 
 use super::wire::{NATIVE_PASSWORD, field, put_length, put_string};
 use crate::datum::time::{self, DAY, HOUR, MINUTE, SECOND};
-use crate::datum::{Length, Type, Value, number};
+use crate::datum::{Charset, Length, Type, Value, number};
 use crate::error::Error;
 use crate::result::{Done, ResultColumn};
 use crate::session::VERSION;
@@ -13,6 +13,7 @@ use crate::value;
 
 /// Collation ids. All clients recognize `utf8mb4_general_ci` as UTF-8.
 const UTF8: u8 = 45;
+const LATIN1: u8 = 8;
 const BINARY: u8 = 63;
 
 /// A null in a row of the text protocol.
@@ -83,7 +84,8 @@ pub(super) fn prepared(statement: u32, columns: u16, parameters: u16) -> Vec<u8>
         .concat()
 }
 
-pub(super) fn column(column: &ResultColumn) -> Vec<u8> {
+/// Describes a column whose text is sent in `charset`.
+pub(super) fn column(column: &ResultColumn, charset: Charset) -> Vec<u8> {
     let (ty, [database, table, name], mut out) =
         (&Type::from(&column.ty), &column.origin, Vec::new());
     for text in ["def", database, &column.table, table, &column.name, name] {
@@ -103,7 +105,12 @@ pub(super) fn column(column: &ResultColumn) -> Vec<u8> {
     ];
     // The length of the remaining fields.
     out.push(12);
-    out.put_u16_le(if is_text { UTF8 } else { BINARY }.into());
+    let collation = match is_text {
+        true if charset == Charset::Latin1 && *ty != Type::Json => LATIN1,
+        true => UTF8,
+        false => BINARY,
+    };
+    out.put_u16_le(collation.into());
     out.put_u32_le(width);
     out.push(code);
     out.put_u16_le(flags.iter().filter(|it| it.1).map(|it| it.0).sum());

@@ -54,6 +54,7 @@ pub(super) mod field {
     pub(crate) const JSON: u8 = 245;
     pub(crate) const DECIMAL: u8 = 246;
     pub(crate) const OLD_DECIMAL: u8 = 0;
+    pub(crate) const TINY_BLOB: u8 = 249;
     pub(crate) const BLOB: u8 = 252;
     pub(crate) const VAR_STRING: u8 = 253;
     pub(crate) const STRING: u8 = 254;

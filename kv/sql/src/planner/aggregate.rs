@@ -32,8 +32,8 @@ impl Planner<'_> {
         let host = if self.host(&call.name, &GROUPED).is_ok() {
             let planned = self.own_aggregate(call, function.clone())?;
             let added = self.host(&call.name, &GROUPED)?.aggregates.last();
-            let arguments = added.map(|it| it.arguments.iter().flat_map(Expr::slots).collect());
-            let Some(host) = self.outer_host(&arguments.unwrap_or_else(Vec::new)) else {
+            let slots = added.map(|it| slots_read(&it.arguments, &it.order));
+            let Some(host) = self.outer_host(&slots.unwrap_or_default()) else {
                 return Ok(planned);
             };
             self.host(&call.name, &GROUPED)?.aggregates.pop();
@@ -63,13 +63,13 @@ impl Planner<'_> {
         (innermost..self.scopes.len() - 1).find(|at| GROUPED.contains(&self.scopes[*at].clause))
     }
 
-    /// Returns the slots that the arguments of a call read.
+    /// Returns the slots that a call reads.
     fn columns_read(&mut self, call: &ast::Call) -> Result<Vec<Slot>> {
         let before_grouping = self.scopes.iter().map(|it| Scope::of(it.fields.clone())).collect();
         let scopes = replace(&mut self.scopes, before_grouping);
-        let arguments = self.exprs(&call.arguments);
+        let (arguments, order) = (self.exprs(&call.arguments), self.sort_keys(&call.order));
         self.scopes = scopes;
-        Ok(arguments?.iter().flat_map(Expr::slots).collect())
+        Ok(slots_read(&arguments?, &order?))
     }
 
     /// Plans an aggregate of the innermost scope.
@@ -139,6 +139,10 @@ impl Planner<'_> {
         });
         if is_converted { self.in_local_time(Expr::Field(result)) } else { Ok(Expr::Field(result)) }
     }
+}
+
+fn slots_read(arguments: &[Expr], order: &[SortKey]) -> Vec<Slot> {
+    arguments.iter().chain(order.iter().map(|it| &it.expr)).flat_map(Expr::slots).collect()
 }
 
 fn misplaced(name: &str) -> Error {

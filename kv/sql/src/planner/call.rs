@@ -175,6 +175,8 @@ impl Planner<'_> {
         let function = Function::named(&call.name);
         let argument = |(at, it)| match function {
             Some(function) if function.context(at).is_numeric() => self.operand(it),
+            // JSON keeps the extra digits of a quotient.
+            _ if is_json_value(&call.name, at) => self.operand(it),
             _ if matches!(&*call.name, "<=>" | "as_real") => self.comparand(it),
             _ => self.expr(it),
         };

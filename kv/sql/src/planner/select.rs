@@ -94,6 +94,7 @@ impl Planner<'_> {
         }
         self.normalize(&mut join);
         let locked = lock.map(|it| locked_slots(&mut join, it)).transpose()?;
+        self.locks_exclusively |= lock.is_some_and(|it| it.is_exclusive);
         let mut stages = Stages {
             join,
             is_grouped,

@@ -72,10 +72,12 @@ impl Session {
         request: Request<'_>,
         sink: &mut dyn Sink,
     ) -> Result<Done> {
-        let access = if matches!(data, Data::Query(_)) {
-            request.locking.map_or(Access::Read, Access::Lock)
-        } else {
-            Access::Write
+        let access = match (data, request.locking) {
+            (Data::Query(_), None) => Access::Read,
+            (Data::Query(_), Some(locking)) | (_, Some(locking @ Locking::NoWait)) => {
+                Access::Lock(locking)
+            }
+            _ => Access::Write,
         };
         self.locks.journal.begin_statement();
         let mut run = |session: &Session, mut txn: Option<&mut Txn>| {

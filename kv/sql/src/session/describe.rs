@@ -23,7 +23,8 @@ fn is_implied(collation: Collation) -> bool {
     [Collation::AsciiGeneral, Collation::Latin1Swedish, Collation::Mb3General].contains(&collation)
 }
 
-pub(super) fn create_table(table: &Table, zone: Zone) -> String {
+/// `next_id` is the next value of its `AUTO_INCREMENT` column, if that is above 1.
+pub(super) fn create_table(table: &Table, zone: Zone, next_id: Option<u64>) -> String {
     let mut lines: Vec<String> =
         table.visible().map(|at| column(table, &table.columns[at], zone)).collect();
     lines.extend(table.keys().map(|(name, columns, _)| key(table, name, columns)));
@@ -36,8 +37,9 @@ pub(super) fn create_table(table: &Table, zone: Zone) -> String {
     let (name, lines, collation) =
         (quote_name(&table.name.table), lines.join(",\n  "), table.collation);
     let kind = if table.is_temporary() { "TEMPORARY TABLE" } else { "TABLE" };
+    let counter = next_id.map(|it| format!(" AUTO_INCREMENT={it}")).unwrap_or_default();
     let mut text = format!(
-        "CREATE {kind} {name} (\n  {lines}\n) ENGINE=InnoDB DEFAULT CHARSET={}",
+        "CREATE {kind} {name} (\n  {lines}\n) ENGINE=InnoDB{counter} DEFAULT CHARSET={}",
         collation.charset().name()
     );
     if !is_implied(collation) {

@@ -54,9 +54,12 @@ impl Session {
     }
 
     pub(super) fn encoder<'a>(&self, sink: &'a mut dyn Sink) -> Encoder<'a> {
-        let name = self.variables.text("character_set_results");
+        Encoder { sink, charset: self.results_charset() }
+    }
+
+    pub(crate) fn results_charset(&self) -> Charset {
         // With `binary` or null, text is sent as it is stored, in UTF-8.
-        Encoder { sink, charset: Charset::named(&name).unwrap_or(Charset::Utf8mb4) }
+        Charset::named(&self.variables.text("character_set_results")).unwrap_or(Charset::Utf8mb4)
     }
 }
 

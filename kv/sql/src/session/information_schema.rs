@@ -3,9 +3,11 @@
 mod objects;
 mod privileges;
 
+use std::collections::BTreeMap;
+
 use super::Session;
 use super::variables::Variables;
-use crate::catalog::{INFORMATION_SCHEMA, Level, Name, Privilege};
+use crate::catalog::{INFORMATION_SCHEMA, Level, Name, Privilege, Table};
 use crate::datum::{Charset, Collation, Value};
 use crate::error::Result;
 use crate::planner::{Subjects, SystemTable};
@@ -279,14 +281,20 @@ impl Session {
         }))
     }
 
-    fn table_rows(&self, visible: &Visible<'_>, subjects: &Subjects) -> Result<Rows> {
-        let counted = visible
-            .tables
-            .iter()
-            .filter(|it| subjects.has_counters && it.auto_increment().is_some());
+    /// Returns the next values of the tables' `AUTO_INCREMENT` columns that are above 1, by the ids of their counters.
+    pub(super) fn next_ids<'t>(
+        &self,
+        tables: impl IntoIterator<Item = &'t Table>,
+    ) -> Result<BTreeMap<u64, u64>> {
+        let counted = tables.into_iter().filter(|it| it.auto_increment().is_some());
         let counters: Vec<u64> = counted.map(|it| it.counter_id).collect();
         let editor = self.instance.editor(self.variables.lock_wait(), &self.process.interrupt);
-        let next_ids = editor.store.next_values(editor.options, &counters)?;
+        editor.store.next_values(editor.options, &counters)
+    }
+
+    fn table_rows(&self, visible: &Visible<'_>, subjects: &Subjects) -> Result<Rows> {
+        let next_ids =
+            self.next_ids(visible.tables.iter().copied().filter(|_| subjects.has_counters))?;
         let own = TABLES.iter().map(|it| row!["def", INFORMATION_SCHEMA, it.0, "SYSTEM VIEW"]);
         Ok(objects::tables(visible, &next_ids).into_iter().chain(own).collect())
     }

@@ -1,17 +1,45 @@
 //! The statements `PREPARE` and `EXECUTE`, with which scripts build SQL. Drivers prepare through the protocol.
 
+use std::sync::Arc;
+
 use super::Session;
 use super::data::Request;
 use crate::datum::PACKET_BYTES_MAX;
 use crate::error::{Error, Result, bail, error};
 use crate::result::{Done, Sink};
-use crate::syntax::Script;
 use crate::syntax::ast::{Expr, Statement};
+use crate::syntax::{Dialect, Parsed, Script};
+use crate::value::Value;
 
 /// Maximum number of named statements of a session.
 const NAMED_MAX: usize = 1024;
 
+/// A statement of `PREPARE`.
+pub(super) struct Named {
+    text: Vec<u8>,
+    dialect: Dialect,
+    database: Option<Arc<str>>,
+}
+
 impl Session {
+    /// Executes a statement in the database that was selected when it was prepared.
+    pub(crate) fn execute_prepared(
+        &mut self,
+        parsed: &Parsed,
+        database: Option<&str>,
+        parameters: &[Value],
+        sink: &mut dyn Sink,
+    ) -> Result<Done> {
+        if self.database.as_deref() == database || matches!(parsed.statement, Statement::Use(_)) {
+            return self.execute_as(parsed, &parsed.summary, parameters, sink);
+        }
+        let selected = std::mem::replace(&mut self.database, database.map(str::to_owned));
+        let result = self.execute_as(parsed, &parsed.summary, parameters, sink);
+        self.database = selected;
+        self.publish(None);
+        result
+    }
+
     /// Checks a text and keeps it under a name; without a text, forgets the name.
     pub(super) fn prepare_named(
         &mut self,
@@ -22,7 +50,7 @@ impl Session {
         let old = self.named.remove(name);
         let Some(text) = text else { return old.map(drop).ok_or_else(|| unknown(name)) };
         let text = self.evaluate(text, request)?.to_bytes().to_vec();
-        let kept: usize = self.named.iter().map(|(name, (text, _))| name.len() + text.len()).sum();
+        let kept: usize = self.named.iter().map(|(name, it)| name.len() + it.text.len()).sum();
         if self.named.len() == NAMED_MAX || kept + name.len() + text.len() > PACKET_BYTES_MAX {
             bail!(TooManyStatements, "Too many prepared statements, or too large ones; close some");
         }
@@ -32,7 +60,7 @@ impl Session {
             return Err(Error::unsupported("PREPARE or EXECUTE in a prepared statement"));
         }
         self.describe(&parsed)?;
-        self.named.insert(name.to_owned(), (text, dialect));
+        self.named.insert(name.to_owned(), Named { text, dialect, database: self.database() });
         Ok(())
     }
 
@@ -43,12 +71,13 @@ impl Session {
         request: Request<'_>,
         sink: &mut dyn Sink,
     ) -> Result<Done> {
-        let (text, dialect) = self.named.get(name).ok_or_else(|| unknown(name))?;
-        let parsed = Script::in_dialect(text, *dialect)?.only()?;
+        let Named { text, dialect, database } =
+            self.named.get(name).ok_or_else(|| unknown(name))?;
+        let (parsed, database) = (Script::in_dialect(text, *dialect)?.only()?, database.clone());
         let values =
             values.iter().map(|value| self.evaluate(value, request).map(|it| it.to_public()));
         let values = values.collect::<Result<Vec<_>>>()?;
-        self.execute_as(&parsed, &parsed.summary, &values, sink)
+        self.execute_prepared(&parsed, database.as_deref(), &values, sink)
     }
 }
 

@@ -222,7 +222,7 @@ fn plan(environment: Environment<'_>, data: &Data) -> Result<(Planned, usize)> {
         _ => Default::default(),
     };
     let is_single_get = planner.tables == 1 && statement.is_single_get();
-    let references = (!matches!(statement, Statement::Query(_)))
+    let references = (planner.locks_exclusively || !matches!(statement, Statement::Query(_)))
         .then(|| environment.catalog.references().clone());
     let planned =
         Planned { statement, slots, read_slots, outputs, columns, is_single_get, references };

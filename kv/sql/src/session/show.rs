@@ -62,18 +62,13 @@ impl Session {
                             view.collation.name(),
                         ],
                     ),
-                    None => one_row(
-                        &["Table", "Create Table"],
-                        &[
-                            &name.table,
-                            &shown(describe::create_table(
-                                self.temporary
-                                    .get(&name)
-                                    .map_or_else(|| catalog.table(&name), Ok)?,
-                                self.variables.zone(),
-                            )),
-                        ],
-                    ),
+                    None => {
+                        let table =
+                            self.temporary.get(&name).map_or_else(|| catalog.table(&name), Ok)?;
+                        let next_id = self.next_ids([&**table])?.into_values().next();
+                        let text = describe::create_table(table, self.variables.zone(), next_id);
+                        one_row(&["Table", "Create Table"], &[&name.table, &shown(text)])
+                    }
                 }
             }
             Show::CreateDatabase { name, is_optional } => {

@@ -25,6 +25,7 @@ impl Session {
     pub(super) fn control(&mut self, control: &Control) -> Result<()> {
         match control {
             Control::Begin { is_optimistic, is_read_only, has_snapshot } => {
+                self.has_skipped_locks = false;
                 self.commit()?;
                 let options = self.begin(*is_optimistic, *is_read_only);
                 self.txn = Some(match *has_snapshot || options.is_optimistic {
@@ -72,7 +73,8 @@ impl Session {
                 return Err(Error::unsupported("LOCK TABLES ... WRITE; use a transaction"));
             }
             self.warnings.push(Error::unsupported("LOCK TABLES ... WRITE; it was skipped"));
-            return Ok(());
+            self.has_skipped_locks = true;
+            return self.commit();
         }
         let catalog = self.instance.store.current_catalog()?;
         names.iter().try_for_each(|it| self.visible(&catalog, it).map(drop))?;
@@ -82,6 +84,15 @@ impl Session {
         self.txn = Some(Txn::with_snapshot(&self.instance.store, options)?);
         (self.is_read_only, self.has_table_locks) = (true, true);
         Ok(())
+    }
+
+    /// Ends `LOCK TABLES`, which commits.
+    pub(super) fn unlock_tables(&mut self) -> Result<()> {
+        let has_skipped = std::mem::take(&mut self.has_skipped_locks);
+        if self.has_table_locks {
+            self.take_transaction();
+        }
+        if has_skipped { self.commit() } else { Ok(()) }
     }
 
     pub(super) fn commit(&mut self) -> Result<()> {

@@ -1,16 +1,27 @@
 //! Stops a running statement from another thread, or at a deadline: [`Interrupt`].
 
+use std::io::ErrorKind;
+use std::mem::MaybeUninit;
+use std::net::TcpStream;
+use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
+use socket2::SockRef;
 use tokio::runtime::Handle;
 use tokio::sync::watch;
 
 use crate::error::{Error, Result, error};
 use crate::fiber;
 
+/// Interval at which a session that only waits looks whether its client has left.
+const LOOK_EVERY: Duration = Duration::from_millis(500);
+
 /// A flag that statements check between rows, and that ends their waits. Clones share it.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Interrupt(watch::Sender<State>);
+pub(crate) struct Interrupt {
+    state: watch::Sender<State>,
+    client: Option<Weak<TcpStream>>,
+}
 
 #[derive(Clone, Copy, Debug, Default)]
 struct State {
@@ -23,31 +34,35 @@ struct State {
 }
 
 impl Interrupt {
+    pub(crate) fn of_client(socket: Option<&Arc<TcpStream>>) -> Interrupt {
+        Interrupt { client: socket.map(Arc::downgrade), ..Interrupt::default() }
+    }
+
     /// Interrupts the running statement; with `is_final`, all later ones too.
     pub(crate) fn raise(&self, is_final: bool) {
-        self.0.send_modify(|it| (it.is_raised, it.is_final) = (true, it.is_final || is_final));
+        self.state.send_modify(|it| (it.is_raised, it.is_final) = (true, it.is_final || is_final));
     }
 
     /// Stops the present run of a statement, until [`Interrupt::take_eviction`].
     pub(super) fn evict(&self) {
-        self.0.send_modify(|it| it.is_evicted = true);
+        self.state.send_modify(|it| it.is_evicted = true);
     }
 
     /// Ends an eviction. Returns whether there was one.
     pub(super) fn take_eviction(&self) -> bool {
-        self.0.send_if_modified(|it| std::mem::take(&mut it.is_evicted))
+        self.state.send_if_modified(|it| std::mem::take(&mut it.is_evicted))
     }
 
     /// Begins a statement, which may have a time limit.
     pub(crate) fn reset(&self, limit: Option<Duration>) {
         let deadline = limit.and_then(|it| Instant::now().checked_add(it));
-        self.0.send_modify(|it| (it.is_raised, it.deadline) = (it.is_final, deadline));
+        self.state.send_modify(|it| (it.is_raised, it.deadline) = (it.is_final, deadline));
     }
 
     /// Fails if the statement has to stop. Other sessions of the thread may run first.
     pub(crate) fn check(&self) -> Result<()> {
         fiber::share();
-        match *self.0.borrow() {
+        match *self.state.borrow() {
             State { is_raised: true, .. } | State { is_evicted: true, .. } => Err(interrupted()),
             State { deadline: Some(deadline), .. } if deadline <= Instant::now() => {
                 Err(timed_out())
@@ -62,7 +77,7 @@ impl Interrupt {
         runtime: &Handle,
         future: impl Future<Output = T>,
     ) -> Result<T> {
-        let (mut state, deadline) = (self.0.subscribe(), self.0.borrow().deadline);
+        let (mut state, deadline) = (self.state.subscribe(), self.state.borrow().deadline);
         let expiry = async {
             tokio::time::sleep_until(deadline?.into()).await;
             Some(())
@@ -75,6 +90,38 @@ impl Interrupt {
                 output = future => Ok(output),
             }
         })
+    }
+
+    /// The same for a wait that is of no use once the client has left, and would keep its locks.
+    pub(super) fn block_for_client<T>(
+        &self,
+        runtime: &Handle,
+        future: impl Future<Output = T>,
+    ) -> Result<T> {
+        let departure = async {
+            let client = self.client.as_ref()?;
+            loop {
+                tokio::time::sleep(LOOK_EVERY).await;
+                if client.upgrade().is_none_or(|it| has_left(&it)) {
+                    return Some(());
+                }
+            }
+        };
+        self.block_on(runtime, async {
+            tokio::select! {
+                biased;
+                output = future => Ok(output),
+                Some(()) = departure => Err(interrupted()),
+            }
+        })?
+    }
+}
+
+fn has_left(socket: &TcpStream) -> bool {
+    let flags = libc::MSG_PEEK | libc::MSG_DONTWAIT;
+    match SockRef::from(socket).recv_with_flags(&mut [MaybeUninit::uninit()], flags) {
+        Ok(count) => count == 0,
+        Err(error) => !matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::Interrupted),
     }
 }
 

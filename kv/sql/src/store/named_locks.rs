@@ -94,7 +94,7 @@ impl NamedLocks {
     }
 
     fn wait<T>(&self, request: impl Future<Output = Result<T>>) -> Result<T> {
-        self.interrupt.block_on(&self.store.runtime, request)?
+        self.interrupt.block_for_client(&self.store.runtime, request)?
     }
 }
 

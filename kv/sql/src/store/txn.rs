@@ -38,7 +38,7 @@ use super::{Interrupt, LocalRows, Store};
 use crate::catalog::{Catalog, IndexState, Name, Table};
 use crate::codec::key;
 use crate::codec::range::KeyRange;
-use crate::error::{Error, Result, bail, error};
+use crate::error::{Cause, Error, Result, bail, error};
 
 pub(super) use group::Group;
 
@@ -112,6 +112,8 @@ pub(crate) struct Txn {
     wanted: Option<Buffer>,
     /// Whether the running statement has locked a row that is newer than its snapshot.
     is_outrun: bool,
+    /// Whether the running statement has [missed](Txn::miss) a key.
+    has_missed: bool,
     /// Whether an optimistic statement has failed while it took locks. One of them may be on a row that is newer than the
     /// snapshot, and would hide that conflict from the commit.
     has_unchecked_locks: bool,
@@ -177,6 +179,7 @@ impl Txn {
             recorded_bytes: 0,
             wanted: None,
             is_outrun: false,
+            has_missed: false,
             has_unchecked_locks: false,
             sharing: None,
             picks: None,
@@ -240,13 +243,16 @@ impl Txn {
             let result = body(self);
             let (wanted, catalog) = (self.wanted.take(), self.assumed_catalog.take());
             (self.prefetched, self.is_fresh) = (HashMap::new(), false);
-            let is_outrun = take(&mut self.is_outrun);
-            let result = result.and_then(|value| {
-                let stands = !is_outrun
+            let (is_outrun, has_missed) = (take(&mut self.is_outrun), take(&mut self.has_missed));
+            let stands = || {
+                Ok(!is_outrun
                     && wanted.map_or(Ok(true), |it| self.acquire(it))?
-                    && catalog.map_or(Ok(true), |it| self.store.is_recent(&it))?;
-                Ok(stands.then_some(value))
-            });
+                    && catalog.map_or(Ok(true), |it| self.store.is_recent(&it))?)
+            };
+            let result = match result {
+                Err(error) if !has_missed || error.cause != Cause::NoReferencedRow => Err(error),
+                result => stands().and_then(|stands: bool| stands.then_some(result).transpose()),
+            };
             match result {
                 Ok(Some(value)) => return Ok(value),
                 failed => {
@@ -422,7 +428,7 @@ impl Txn {
     }
 
     /// Whether its writes act on the newest commits instead of its first snapshot.
-    pub(super) fn follows_commits(&self) -> bool {
+    pub(crate) fn follows_commits(&self) -> bool {
         !self.options.is_optimistic && !self.is_serializable()
     }
 

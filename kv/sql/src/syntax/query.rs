@@ -276,12 +276,14 @@ impl Parser<'_> {
     }
 
     fn locking_clause(&mut self) -> Result<Option<Lock>> {
-        if !self.eat_any(&["FOR UPDATE", "FOR SHARE", "LOCK IN SHARE MODE"]) {
+        let is_exclusive = self.eat("FOR UPDATE");
+        if !is_exclusive && !self.eat_any(&["FOR SHARE", "LOCK IN SHARE MODE"]) {
             return Ok(None);
         }
         let lock = Lock {
             tables: self.list_clause("OF", Self::table_name)?,
             skips_locked: self.eat("SKIP LOCKED"),
+            is_exclusive,
         };
         self.locking = Some(if self.eat("NOWAIT") { Locking::NoWait } else { Locking::Wait });
         Ok(Some(lock))

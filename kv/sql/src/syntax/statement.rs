@@ -226,10 +226,8 @@ impl Parser<'_> {
         };
         let mut targets = if self.is_at("FROM") { Vec::new() } else { self.list(target)? };
         let mut from = self.after("FROM", Self::sources)?;
-        if let Source::Table { name, .. } = &from
-            && self.eat("USING")
-        {
-            targets.push(name.clone());
+        if targets.is_empty() && self.eat("USING") {
+            targets = listed_tables(&from).ok_or_else(|| self.error())?;
             from = self.sources()?;
         }
         if targets.is_empty() && !matches!(from, Source::Table { .. }) {
@@ -289,5 +287,16 @@ impl Parser<'_> {
     /// Returns whether a transaction is read-only, if that is stated.
     pub(super) fn access_mode(&mut self) -> Option<bool> {
         self.choose([("READ ONLY", true), ("READ WRITE", false)])
+    }
+}
+
+/// Returns the names of a list of tables; `None` if it is anything else.
+fn listed_tables(source: &Source) -> Option<Vec<TableName>> {
+    match source {
+        Source::Table { name, .. } => Some(vec![name.clone()]),
+        Source::Join { left, right, .. } => {
+            Some([listed_tables(left)?, listed_tables(right)?].concat())
+        }
+        Source::Derived { .. } => None,
     }
 }

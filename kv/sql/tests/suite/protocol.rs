@@ -207,6 +207,57 @@ fn a_stopping_server_closes_idle_connections_and_lets_transactions_end() {
 }
 
 #[test]
+fn a_client_that_leaves_while_it_waits_releases_its_locks() {
+    let (instance, listener) = (server(), std::net::TcpListener::bind("127.0.0.1:0").unwrap());
+    drop(TcpStream::connect(listener.local_addr().unwrap()).unwrap());
+    let session = Session::open(&instance, Some(Arc::new(listener.accept().unwrap().0))).unwrap();
+    let input = conversation(&[b"\x03DO GET_LOCK('own', 0)", b"\x03DO SLEEP(3600)"]);
+    let mut recorded = Recorded(&input, Vec::new());
+    sql::serve(&mut recorded, session);
+    let mut output = &recorded.1[..];
+    let last = std::iter::from_fn(|| receive(&mut output)).last().unwrap();
+    assert_eq!(error_number(&last), Some(1317));
+    assert_eq!(run(&mut connect(&instance), "SELECT IS_FREE_LOCK('own')"), "1");
+}
+
+#[test]
+fn a_prepared_statement_stays_in_its_database() {
+    let server = server();
+    let commands: [&[u8]; 6] = [
+        b"\x03CREATE TABLE t (a INT)",
+        b"\x16INSERT INTO t VALUES (1)",
+        b"\x03CREATE DATABASE other",
+        b"\x02other",
+        b"\x17\x01\0\0\0\0\x01\0\0\0",
+        b"\x03CREATE TABLE t (a INT)",
+    ];
+    assert!(answers(&server, &conversation(&commands)).iter().all(|it| error_number(it).is_none()));
+    assert_eq!(
+        run(&mut connect(&server), "SELECT a FROM test.t UNION ALL SELECT 2 FROM other.t"),
+        "1"
+    );
+}
+
+#[test]
+fn a_blob_parameter_is_binary() {
+    for (ty, length) in [(0xfc, 2), (0xfd, 1)] {
+        let execute =
+            [&b"\x17\x01\0\0\0\0\x01\0\0\0\0\x01"[..], &[ty, 0, 2], "é".as_bytes()].concat();
+        let answers = answers(&server(), &conversation(&[b"\x16SELECT CHAR_LENGTH(?)", &execute]));
+        assert_eq!(answers[answers.len() - 2][2], length);
+    }
+}
+
+#[test]
+fn a_column_names_the_character_set_of_its_text() {
+    for (names, id) in [("latin1", 8), ("utf8mb4", 45)] {
+        let set = format!("\x03SET NAMES {names}");
+        let answers = answers(&server(), &conversation(&[set.as_bytes(), b"\x03SELECT 'a'"]));
+        assert_eq!(answers[3][answers[3].len() - 12], id);
+    }
+}
+
+#[test]
 fn a_local_file_is_requested_only_from_a_client_that_offers_files() {
     let server = server();
     execute(&mut connect(&server), "CREATE TABLE t (s TEXT)").unwrap();

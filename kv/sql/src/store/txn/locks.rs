@@ -35,6 +35,20 @@ impl Txn {
         (0..STRIPES).try_for_each(|stripe| self.lock(key::guard(key, stripe).into()))
     }
 
+    /// Records that a key to which a row refers is absent. As in InnoDB, the statement then waits for a transaction that is
+    /// inserting it, even if it fails. An optimistic or serializable transaction could not see that key anyway.
+    pub(crate) fn miss(&mut self, key: Bytes) -> Result<()> {
+        if self.follows_commits() {
+            self.has_missed = true;
+            self.lock(key)
+        } else if self.sharing.is_some() {
+            // The next attempt of an autocommit statement takes locks.
+            Err(changed())
+        } else {
+            Ok(())
+        }
+    }
+
     /// Locks a row at once. Returns `false` if another transaction has its lock, or had it during this statement.
     pub(crate) fn try_lock(&mut self, key: Bytes) -> Result<bool> {
         if self.wanted.is_none() || key::is_temporary(&key) {

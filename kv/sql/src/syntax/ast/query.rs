@@ -23,6 +23,8 @@ pub(crate) struct Lock {
     /// The tables of `OF`; empty means all.
     pub(crate) tables: Vec<TableName>,
     pub(crate) skips_locked: bool,
+    /// Whether it is `FOR UPDATE`, which also keeps new children of its rows out.
+    pub(crate) is_exclusive: bool,
 }
 
 impl From<Body> for Query {
