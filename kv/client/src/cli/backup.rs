@@ -1,5 +1,6 @@
 //! `tinykv backup`, and what it shares with the other commands on a folder of backups.
 
+mod expiries;
 mod recover;
 mod remote;
 mod restore;

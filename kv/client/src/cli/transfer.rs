@@ -7,6 +7,7 @@ mod export;
 mod import;
 mod jsonl;
 mod lines;
+mod pinned;
 mod rdb;
 mod record;
 

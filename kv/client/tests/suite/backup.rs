@@ -1,15 +1,17 @@
-//! Backups and conversion of a store that stands alone.
+//! Backups, exports and conversion of a store that stands alone.
 
+use std::io::{BufRead, BufReader, Write};
+use std::net::TcpStream;
 use std::path::Path;
 
 use server::config::Request;
 use server::{Running, Server, StartError};
+use testkit::wait_until;
 
 use crate::support::program::Tinykv;
 
 fn start(path: &Path, engine: &str) -> Result<(Running, Tinykv), StartError> {
-    let flags =
-        "tinykv-server --addr=127.0.0.1:0 --resp-addr=off --status-addr=off --sync=never --engine";
+    let flags = "tinykv-server --addr=127.0.0.1:0 --resp-addr=127.0.0.1:0 --status-addr=off --sync=never --engine";
     let args = flags.split(' ').chain([engine, "--path", path.to_str().unwrap()]);
     let Ok(Request::Run(config)) = Request::parse(args.map(str::to_owned).collect()) else {
         panic!("the flags are those of a store");
@@ -71,4 +73,51 @@ fn a_folder_is_converted_there_and_back() {
         assert_filled(&start(&data, engine).unwrap().1);
         std::fs::remove_dir_all(folder.path().join("data.old")).unwrap();
     }
+}
+
+/// Returns a function that sends a Redis command whose answer is one line.
+fn redis(server: &Running) -> impl FnMut(&str) -> String + use<> {
+    let mut socket = BufReader::new(TcpStream::connect(server.addresses().resp.unwrap()).unwrap());
+    move |command| {
+        socket.get_mut().write_all(format!("{command}\r\n").as_bytes()).unwrap();
+        let mut answer = String::new();
+        socket.read_line(&mut answer).unwrap();
+        assert!(!answer.starts_with('-'), "{answer}");
+        answer
+    }
+}
+
+#[test]
+fn a_collection_that_is_being_written_is_exported_as_it_once_was() {
+    let folder = tempfile::tempdir().unwrap();
+    let (server, tinykv) = start(folder.path(), "bitcask").unwrap();
+    let mut send = redis(&server);
+    (0..3000).for_each(|member| drop(send(&format!("ZADD z {member} m{member}"))));
+    let export = std::thread::scope(|scope| {
+        let export = scope.spawn(|| tinykv.ok(&["export"]));
+        // Each member in turn moves from the first place to the last.
+        for score in (3000..).take_while(|_| !export.is_finished()) {
+            send(&format!("ZADD z {score} m{}", score % 3000));
+        }
+        export.join().unwrap()
+    });
+    let record: serde_json::Value = serde_json::from_str(&export).unwrap();
+    let score = |row: &serde_json::Value| row[1].as_str().unwrap().parse::<u64>().unwrap();
+    let scores: Vec<u64> = record["elements"].as_array().unwrap().iter().map(score).collect();
+    assert!(scores.iter().copied().eq(scores[0]..scores[0] + 3000), "{scores:?}");
+}
+
+#[test]
+fn the_elements_of_an_expired_collection_are_not_missed() {
+    let folder = tempfile::tempdir().unwrap();
+    let path = &format!("--path={}", folder.path().join("backups").display());
+    let (server, old) = start(&folder.path().join("old"), "bitcask").unwrap();
+    let mut send = redis(&server);
+    send("HSET session a 1 b 2");
+    send("PEXPIRE session 1500");
+    old.ok(&["backup", path]);
+    wait_until("the hash has expired", || send("EXISTS session") == ":0\r\n");
+    let (_server, new) = start(&folder.path().join("new"), "bitcask").unwrap();
+    new.ok(&["restore", path]);
+    new.ok(&["verify", path, "--compare"]);
 }

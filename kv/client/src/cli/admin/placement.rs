@@ -138,10 +138,10 @@ async fn members(global: &Global) -> anyhow::Result<Answer> {
     let addresses = addresses(global).await?;
     let role = async |address: &String| {
         let client = Client::connect(address, Options { retries: 0, ..global.options() }).await?;
-        anyhow::Ok(match addresses.len() {
-            1 => "leader".into(),
-            _ => super::ask(&client, AdminRequest::Regions).await?[0]["role"].clone(),
-        })
+        match super::ask(&client, AdminRequest::Regions).await {
+            Err(_) if addresses.len() == 1 => Ok("leader".into()),
+            regions => regions.map(|it| it[0].get("role").cloned().unwrap_or("leader".into())),
+        }
     };
     let mut rows = Vec::new();
     for address in &addresses {

@@ -1,6 +1,5 @@
 //! `tinykv restore`: writes a backup through the API of any client, so the cluster splits and places it itself.
 
-use std::collections::HashSet;
 use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -15,6 +14,7 @@ use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 use types::layout;
 
+use super::expiries::Expiries;
 use super::tables::{self, Tables};
 use super::{Folder, now_ms, remote, with_progress};
 use crate::cli::output::{Output, complain};
@@ -75,6 +75,8 @@ enum Write {
     Expiring(Cf, Pair, u64),
     Object(Bytes, Vec<Update>),
     Removal(Cf, Bytes),
+    /// The removal of the elements within these bounds.
+    Elements(Bytes, Bytes),
 }
 
 /// Writes in flight.
@@ -214,24 +216,19 @@ impl Flight {
     /// Writes all records. Returns the numbers of those that were written and of those that had expired.
     async fn load(mut self, records: Records<'_>) -> anyhow::Result<(u64, u64)> {
         let (mut space, mut batch, mut batch_bytes) = (Space::Default, Vec::new(), 0);
-        let (mut all, mut expired) = (0, 0);
-        // The collections that have expired. Their elements come later.
-        let mut gone = HashSet::new();
+        let (mut all, mut expired, mut last) = (0, 0, Vec::new());
+        let (mut expiries, began_ms, mut has_accounts) = (Expiries::default(), now_ms(), false);
         for record in records {
             let (key, value) = record?;
             all += 1;
-            if let Value::Expiring(value, at) = &value
-                && *at <= now_ms()
-            {
-                gone.extend(layout::generation(value).map(|it| (key.bytes.clone(), it)));
-            }
-            if key.space == Space::Write
-                && layout::owner(&key.bytes).is_some_and(|it| gone.contains(&it))
-            {
+            has_accounts |= tables::is_account(&key);
+            if expiries.has_passed(&key, &value) {
                 expired += 1;
                 continue;
             }
             match value {
+                // A running SQL server must not read a part of the catalog.
+                Value::Plain(value) if tables::is_version(&key) => last.push((key.bytes, value)),
                 Value::Plain(value) => {
                     let bytes = key.bytes.len() + value.len() + PAIR_BYTES;
                     if key.space != space || batch_bytes + bytes > BATCH_BYTES {
@@ -242,7 +239,6 @@ impl Flight {
                     batch.push((key.bytes, value));
                     batch_bytes += bytes;
                 }
-                Value::Expiring(_, at) if at <= now_ms() => expired += 1,
                 Value::Expiring(value, at) => {
                     let cf = key.space.cf().context("a key that cannot expire has an expiry")?;
                     self.start(value.len(), Write::Expiring(cf, (key.bytes, value), at)).await?;
@@ -253,7 +249,17 @@ impl Flight {
             }
         }
         self.start(batch_bytes, Write::Pairs(space, batch)).await?;
-        self.finish().await.map(|()| (all - expired, expired))
+        self.finish().await?;
+        self.start(0, Write::Pairs(Space::Txn, last)).await?;
+        // Elements that were written after their collection had expired would stay for ever.
+        for (start, end) in expiries.since(began_ms) {
+            self.start(0, Write::Elements(start, end)).await?;
+        }
+        self.finish().await?;
+        if has_accounts {
+            complain("the SQL accounts, with the password of root, are now those of the backup");
+        }
+        Ok((all - expired, expired))
     }
 
     /// Removes the keys that are collections in the records.
@@ -274,7 +280,7 @@ impl Flight {
         self.finish().await
     }
 
-    async fn finish(mut self) -> anyhow::Result<()> {
+    async fn finish(&mut self) -> anyhow::Result<()> {
         while let Some(result) = self.tasks.join_next().await {
             result??;
         }
@@ -327,6 +333,10 @@ impl Write {
                 // A delete passes over a collection that has expired, and would leave its elements.
                 raw.put(key.clone(), Bytes::new()).await?;
                 raw.delete(key.clone()).await.map(drop)
+            }
+            Write::Elements(start, end) => {
+                let raw = client.raw().with_cf(layout::ELEMENTS.name());
+                raw.delete_range(start.clone(), Some(end.clone())).await
             }
             Write::Object(key, updates) => {
                 let ring = client.ring(Level::Quorum);

@@ -17,6 +17,9 @@ const VERSION: &[u8] = b"m_version";
 const OBJECTS: &str = "m_object/";
 const COUNTERS: [&str; 2] = ["m_next/", "m_floor/"];
 
+/// The prefixes of the keys that a SQL server can do without.
+const BOOKKEEPING: [&str; 3] = ["m_history", "m_stats", "m_lock/"];
+
 /// The counter of the handles of all rows without a primary key.
 const HANDLES: &[u8] = b"m_next/0";
 
@@ -31,17 +34,35 @@ const ATTEMPTS: u32 = 10;
 
 /// Whether a key belongs to the SQL server.
 pub(super) fn is_sql(key: &Key) -> bool {
+    is_content(key)
+        || key.space == Space::Txn
+            && BOOKKEEPING.iter().any(|it| key.bytes.starts_with(it.as_bytes()))
+}
+
+/// Whether it is the key whose change makes the SQL servers read the catalog.
+pub(super) fn is_version(key: &Key) -> bool {
+    key.space == Space::Txn && key.bytes == VERSION
+}
+
+/// Whether a key is a part of the catalog or of a table.
+fn is_content(key: &Key) -> bool {
     let is_catalog =
         || [OBJECTS].iter().chain(&COUNTERS).any(|it| key.bytes.starts_with(it.as_bytes()));
     key.space == Space::Txn
         && (key.bytes == VERSION || is_catalog() || table_of(&key.bytes).is_some())
 }
 
+/// Whether a key holds a user of the SQL server.
+pub(super) fn is_account(key: &Key) -> bool {
+    key.space == Space::Txn
+        && key.bytes.strip_prefix(OBJECTS.as_bytes()).is_some_and(|it| it.starts_with(b"user/"))
+}
+
 /// Whether writing a whole backup would mix its SQL data with other SQL data of the target. That is not so if the target
 /// has a part of the backup, from an interrupted restore, or only what a SQL server creates at its first start.
 pub(super) fn would_mix(backup: Records<'_>, target: Records<'_>) -> backup::Result<bool> {
     let only_sql = |record: &backup::Result<(Key, Value)>| {
-        record.as_ref().map_or(true, |(key, _)| is_sql(key))
+        record.as_ref().map_or(true, |(key, _)| is_content(key))
     };
     let (mut has_sql, mut differs, mut is_unused) = (false, false, false);
     for aligned in
@@ -81,7 +102,7 @@ impl Tables {
         for record in records {
             match record? {
                 (key, _) if key.space == Space::Txn && key.bytes[..] >= b"n"[..] => break,
-                (key, Value::Plain(value)) if is_sql(&key) => {
+                (key, Value::Plain(value)) if is_content(&key) => {
                     drop(catalog.insert(key.bytes, value))
                 }
                 _ => {}

@@ -5,7 +5,8 @@ use std::process::ExitCode;
 use backup::{Records, Value, align};
 use serde_json::json;
 
-use super::{Folder, now_ms, remote, with_progress};
+use super::expiries::Expiries;
+use super::{Folder, remote, with_progress};
 use crate::cli::output::Output;
 use crate::cli::{Global, table};
 
@@ -72,13 +73,15 @@ impl Verify {
 }
 
 fn compare<'a>(saved: Records<'a>, stored: Records<'a>) -> backup::Result<Comparison> {
-    let mut found = Comparison::default();
+    let (mut found, mut expiries) = (Comparison::default(), Expiries::default());
     for both in align(saved, stored) {
-        match both?.1 {
+        let (key, both) = both?;
+        let values = both.0.iter().chain(&both.1);
+        let has_expired = values.map(|value| expiries.has_passed(&key, value)).max() == Some(true);
+        match both {
             (Some(saved), Some(stored)) if is_same(&saved, &stored) => found.same += 1,
             (Some(_), Some(_)) => found.different += 1,
-            (Some(Value::Expiring(_, at)), None) | (None, Some(Value::Expiring(_, at)))
-                if at <= now_ms() => {}
+            _ if has_expired => {}
             (Some(_), None) => found.only_in_backup += 1,
             (None, _) => found.only_in_store += 1,
         }

@@ -1,27 +1,77 @@
 //! The elements of a collection of Redis, read and written as raw keys.
 
+use anyhow::{Context, bail};
 use bytes::Bytes;
-use tinykv_client::{Raw, Scan};
+use engine::Cf;
+use tinykv_client::{Client, Pair, Raw, Scan};
 use types::Patch;
-use types::layout::{ELEMENTS, Header, element_bounds, element_key};
+use types::layout::{ELEMENTS, Header, Kind, element_bounds, element_key};
 use types::rows::{self, Row};
+
+use super::pinned::Pinned;
+use crate::cli::Global;
 
 /// Maximum number of elements of a request, and their bytes in one that writes.
 const PAGE_ELEMENTS: usize = 1000;
 const PAGE_BYTES: usize = 1 << 20;
 
-/// Reads the rows of the collection under a raw key.
-pub(super) async fn read(raw: &Raw, key: &[u8], header: &Header) -> anyhow::Result<Vec<Row>> {
-    let (prefix, _) = element_bounds(key, header.generation);
-    let mut pages = raw
-        .clone()
-        .with_cf(ELEMENTS.name())
-        .pages(Scan::prefix(prefix.clone()), PAGE_ELEMENTS as u32);
-    let mut elements = Vec::new();
-    while let Some(pairs) = pages.next().await? {
-        elements.extend(pairs.into_iter().map(|(key, value)| (key.slice(prefix.len()..), value)));
+/// Number of views that are taken before a key counts as unreadable. One lacks it if its region has just moved.
+const VIEWS_MAX: usize = 3;
+
+/// The value of a key at one moment, and its rows if it is a collection.
+pub(super) type Whole = (Bytes, Option<(Kind, Vec<Row>)>);
+
+/// Reads keys that may be collections.
+pub(super) struct Reader<'a> {
+    pub(super) global: &'a Global,
+    pub(super) client: Client,
+    pub(super) cf: Cf,
+}
+
+impl Reader<'_> {
+    /// Completes the value that a key had a moment ago, or reads a later one. `None` means that the key is gone.
+    pub(super) async fn read(&self, key: &Bytes, value: Bytes) -> anyhow::Result<Option<Whole>> {
+        let Some(header) = Header::decode(&value) else { return Ok(Some((value, None))) };
+        let (prefix, _) = element_bounds(key, header.generation);
+        let raw = |cf: Cf| self.client.raw().with_cf(cf.name());
+        let mut pages = raw(ELEMENTS).pages(Scan::prefix(prefix.clone()), PAGE_ELEMENTS as u32);
+        let mut elements = Vec::new();
+        while let Some(pairs) = pages.next().await? {
+            elements
+                .extend(pairs.into_iter().map(|(key, value)| (key.slice(prefix.len()..), value)));
+        }
+        for _ in 0..VIEWS_MAX {
+            match raw(self.cf).get(key.clone()).await? {
+                None => return Ok(None),
+                // Every change renews the header.
+                Some(now) if now == value => return whole(value, &header, elements).map(Some),
+                Some(_) => {}
+            }
+            let reason = "it is being changed, so it must be read as a backup would";
+            let pinned = Pinned::of_key(self.global, &self.client, key).await.context(reason)?;
+            let found = self.read_pinned(&pinned, key).await;
+            pinned.release().await;
+            if let Some(whole) = found? {
+                return Ok(Some(whole));
+            }
+        }
+        bail!("it moves between stores while it is being changed")
     }
-    rows::of_elements(header, elements).map_err(anyhow::Error::msg)
+
+    async fn read_pinned(&self, pinned: &Pinned, key: &Bytes) -> anyhow::Result<Option<Whole>> {
+        let Some((_, value)) = pinned.read(self.cf, key, &[key, &[0][..]].concat()).await?.pop()
+        else {
+            return Ok(None);
+        };
+        let Some(header) = Header::decode(&value) else { return Ok(Some((value, None))) };
+        let (start, end) = element_bounds(key, header.generation);
+        whole(value, &header, pinned.read(ELEMENTS, &start, &end).await?).map(Some)
+    }
+}
+
+fn whole(value: Bytes, header: &Header, elements: Vec<Pair>) -> anyhow::Result<Whole> {
+    let rows = rows::of_elements(header, elements).map_err(anyhow::Error::msg)?;
+    Ok((value, Some((header.kind, rows))))
 }
 
 /// Writes the elements of a new collection, and returns its header. Nobody sees them until that is written.

@@ -7,12 +7,13 @@ use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
-use anyhow::{Context, ensure};
+use anyhow::{Context, bail, ensure};
+use engine::Cf;
 use futures_util::future::try_join_all;
 use proto::raw::Ttl;
 use serde_json::json;
 use tinykv_client::{Pages, Raw, Scan};
-use types::layout::{self, DATABASES, Header};
+use types::layout::{self, DATABASES};
 
 use super::checkpoint::{Checkpoint, Position, with_suffix};
 use super::record::{Expiry, Record};
@@ -59,8 +60,9 @@ pub(crate) struct Export {
 }
 
 /// The keys that are left to write.
-struct Remaining {
+struct Remaining<'a> {
     raw: Raw,
+    reader: collection::Reader<'a>,
     pages: Pages,
     format: Format,
     database: u8,
@@ -154,20 +156,26 @@ impl Export {
         }
     }
 
-    async fn keys(
+    async fn keys<'a>(
         &self,
-        global: &Global,
+        global: &'a Global,
         format: Format,
         position: Position,
-    ) -> anyhow::Result<Remaining> {
+    ) -> anyhow::Result<Remaining<'a>> {
         let (cf, prefix) = layout::key(self.db, &input::plain(&self.prefix));
-        let raw =
-            global.connect().await?.raw().with_cf(if self.db == 0 { &self.cf } else { cf.name() });
+        let (client, name) =
+            (global.connect().await?, if self.db == 0 { &self.cf } else { cf.name() });
+        // The store refuses an unknown name.
+        let (raw, cf) = (
+            client.raw().with_cf(name),
+            Cf::ALL.into_iter().find(|it| it.name() == name).unwrap_or(cf),
+        );
         let mut scan = Scan::prefix(prefix);
         scan.start = scan.start.max(position.next_key.clone().into());
         Ok(Remaining {
             pages: raw.pages(scan, PAGE_KEYS),
             raw,
+            reader: collection::Reader { global, client, cf },
             format,
             database: self.db,
             position,
@@ -180,7 +188,7 @@ impl Export {
     }
 }
 
-impl Remaining {
+impl Remaining<'_> {
     /// Writes the next keys. Returns whether there were any.
     async fn write_page(&mut self, out: &mut impl Write) -> anyhow::Result<bool> {
         let pairs = self.pages.next().await?.unwrap_or_default();
@@ -203,22 +211,23 @@ impl Remaining {
             let write = if self.format == Format::Csv { csv::write } else { jsonl::write };
             let (database, name) =
                 (self.database, key.slice(layout::bounds(self.database).1.len()..));
-            let mut record = Record { key: name, value, expiry, database, collection: None };
-            if let Some(header) = Header::decode(&record.value) {
-                let (kind, name) = (header.kind.name(), crate::cli::encoding::escape(&record.key));
-                ensure!(
-                    self.format != Format::Csv,
-                    "key {name:.80} is a {kind}, and CSV holds only strings; export jsonl"
+            let shown = || crate::cli::encoding::escape(&name);
+            let read = self.reader.read(&key, value).await;
+            let Some((value, collection)) = read.with_context(|| format!("key {:.80}", shown()))?
+            else {
+                continue;
+            };
+            if let Some((kind, _)) = collection.as_ref().filter(|_| self.format == Format::Csv) {
+                bail!(
+                    "key {:.80} is a {}, and CSV holds only strings; export jsonl",
+                    shown(),
+                    kind.name()
                 );
-                let rows = collection::read(&self.raw, &key, &header)
-                    .await
-                    .with_context(|| format!("key {name:.80}"))?;
-                // It was removed meanwhile.
-                if rows.is_empty() {
-                    continue;
-                }
-                record.collection = Some((header.kind, rows));
             }
+            if collection.as_ref().is_some_and(|(_, rows)| rows.is_empty()) {
+                continue;
+            }
+            let record = Record { key: name, value, expiry, database, collection };
             write(&record, out)?;
             self.position.records += 1;
         }

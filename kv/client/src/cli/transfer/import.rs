@@ -106,7 +106,10 @@ impl Import {
             .with_context(|| {
                 let is_saved = checkpoint.as_mut().is_some_and(|it| it.save(&position).is_ok());
                 let advice = if is_saved { ", and --resume continues there" } else { "" };
-                format!("the first {} keys of {name} are imported{advice}", position.records)
+                format!(
+                    "at least the first {} keys of {name} are imported{advice}",
+                    position.records
+                )
             })?;
         checkpoint.inspect(Checkpoint::remove);
         let (keys, left_out) = (position.records - skipped - expired, source.left_out());
