@@ -29,7 +29,7 @@ use super::write::Writer;
 use fetched::{Fetched, Viewed};
 pub use region_view::RegionView;
 
-/// Maximum bytes that a draft reads, and that its commands take.
+/// Maximum bytes that a draft reads, and that its changes take.
 const BYTES_MAX: usize = 256 << 20;
 
 /// Number of elements at each end of a collection that are fetched with its header. Most commands need no others.
@@ -44,6 +44,8 @@ pub struct Draft {
     times_of_day: BTreeSet<Time>,
     /// Bytes of the commands that have written.
     bytes: usize,
+    /// The part of those that later commands have overwritten, as of the last count.
+    overwritten: usize,
 }
 
 impl Draft {
@@ -110,7 +112,10 @@ impl Draft {
         if !fetch.commands.is_empty() {
             return Err(fetch);
         }
-        if self.bytes > BYTES_MAX {
+        if self.bytes - self.overwritten > BYTES_MAX {
+            self.overwritten = self.bytes.saturating_sub(self.changes.bytes());
+        }
+        if self.bytes - self.overwritten > BYTES_MAX {
             return Ok(Response::Failed(Failure::TooMuch { limit: BYTES_MAX }));
         }
         let below = Viewed { fetched: &self.fetched, views };

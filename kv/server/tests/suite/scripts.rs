@@ -16,6 +16,14 @@ fn eval(client: &mut Resp, script: &str) -> String {
     client.run_words(&[b"EVAL", script.as_bytes(), b"0"])
 }
 
+#[test]
+fn a_script_may_change_a_large_string_many_times() {
+    let server = start::start_memory(&[]);
+    let script = "for i = 1, 300 do redis.call('setbit', 'bits', 8000000 + i, 1) end
+        return redis.call('bitcount', 'bits')";
+    assert_eq!(eval(&mut Resp::connect(start::resp(&server)), script), "300");
+}
+
 /// The scripts compute their keys, and a plain command keeps changing one of them.
 #[test]
 fn scripts_at_all_stores_lose_no_update_and_do_not_starve() {

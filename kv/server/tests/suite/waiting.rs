@@ -45,6 +45,30 @@ fn blocked_clients_are_served_in_order_and_from_any_store() {
     check(&mut first, &[("LRANGE z 0 -1", "[\"3\"]"), ("BLPOP a 0.01", "(nil)")]);
 }
 
+/// Sends commands in one write.
+fn pipeline(cluster: &Cluster, commands: &str) -> Resp {
+    let mut client = cluster.client(1);
+    client.send_raw((commands.replace("; ", "\r\n") + "\r\n").as_bytes());
+    client
+}
+
+#[test]
+fn a_blocked_client_is_served_before_the_next_command_of_a_pipeline() {
+    let cluster = Cluster::start(3, &FLAGS);
+    cluster.client(1).expect("SET ready 1", "OK");
+    let mut blocked = block(&cluster, 1, "BLPOP q 0", 1);
+    let mut writer = pipeline(&cluster, "RPUSH q 1; RPUSH q 2; LLEN q; DEL q");
+    assert_eq!([(); 4].map(|()| next(&mut writer)), ["1", "2", "1", "1"]);
+    assert_eq!(next(&mut blocked), "[\"q\", \"1\"]");
+}
+
+#[test]
+fn the_skipped_answer_of_a_blocking_command_is_left_out_whole() {
+    let cluster = Cluster::start(3, &FLAGS);
+    let mut client = pipeline(&cluster, "PING; CLIENT REPLY SKIP; BLPOP q 0.01; ECHO after");
+    assert_eq!([(); 2].map(|()| next(&mut client)), ["PONG", "\"after\""]);
+}
+
 #[test]
 fn an_entry_wakes_few_consumers_of_each_group_and_all_readers() {
     const CONSUMERS: usize = 50;

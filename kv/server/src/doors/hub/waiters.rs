@@ -155,6 +155,11 @@ impl Waiters {
         self.queues.load(SeqCst) == 0
     }
 
+    /// Whether a client of this store waits for a key.
+    pub(crate) fn is_awaited(&self, key: &Key) -> bool {
+        self.state.lock().queues.get(key).is_some_and(|it| !it.local.is_empty())
+    }
+
     /// Returns the number of blocked clients.
     pub(crate) fn blocked(&self) -> usize {
         self.state.lock().blocked.len()

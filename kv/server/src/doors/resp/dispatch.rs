@@ -42,9 +42,12 @@ pub(super) async fn run(
     }
     session.complete(output).await;
     subscribe::deliver(session, output);
+    // From here on the output holds only the answer that is dropped.
+    if !output.is_empty() {
+        session.is_over |= session.write(output).await.is_err();
+    }
     // What subscribers get is no reply.
     let is_pushed = command.name().to_ascii_lowercase().ends_with(b"subscribe");
-    let answered = output.len();
     if replies == Replies::SkipNext {
         session.replies = Replies::SkipThis;
     }
@@ -52,7 +55,7 @@ pub(super) async fn run(
     complete(session, pipeline, output).await;
     // `CLIENT REPLY ON` is answered itself.
     if session.replies != Replies::All && !is_pushed {
-        output.truncate(answered);
+        output.clear();
     }
     if session.replies == Replies::SkipThis {
         session.replies = Replies::All;

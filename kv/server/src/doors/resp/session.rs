@@ -374,6 +374,13 @@ impl<'a> Session<'a> {
         if bytes >= CHUNK_BYTES_MAX {
             self.complete(output).await;
         }
+        if self.wakes.would_overtake(&command) {
+            self.complete(output).await;
+            if let Some(handover) = self.wakes.take_handover() {
+                Box::pin(handover.finish()).await;
+            }
+        }
+        self.wakes.note_pending(&self.context.hub.waiters, &command);
         self.chunk_bytes += bytes;
         self.chunk.push(command);
         self.renders.push((index, render));
@@ -422,6 +429,7 @@ impl<'a> Session<'a> {
     pub(crate) async fn complete(&mut self, output: &mut BytesMut) {
         while !self.chunk.is_empty() {
             self.chunk_bytes = 0;
+            self.wakes.clear_pending();
             let chunk = Arc::new(Chunk::from(std::mem::take(&mut self.chunk)));
             let outcome = self.execute(Op::Commands(Arc::clone(&chunk))).await;
             let len = chunk.commands.len();

@@ -15,9 +15,35 @@ pub(super) struct Wakes {
     handover: Option<Handover>,
     /// While it has a baton: the key, and the writer that waits for it.
     turn: Option<(Key, Option<mpsc::Sender<()>>)>,
+    /// The awaited keys to which the pending chunk adds.
+    pending: BTreeSet<Key>,
+}
+
+/// Whether a command only adds to a collection, so that it takes nothing from a blocked client.
+fn is_push(command: &Command) -> bool {
+    let name = command.call().map(|it| it.spec().name);
+    matches!(name, Some("lpush" | "rpush" | "zadd" | "xadd"))
 }
 
 impl Wakes {
+    /// Records a command that joins the pending chunk.
+    pub(super) fn note_pending(&mut self, waiters: &Waiters, command: &Command) {
+        if !waiters.is_empty() && is_push(command) {
+            self.pending.extend(command.keys().into_iter().filter(|it| waiters.is_awaited(it)));
+        }
+    }
+
+    pub(super) fn clear_pending(&mut self) {
+        self.pending.clear();
+    }
+
+    /// Whether a command in the pending chunk would get at elements before the clients that wait for them.
+    pub(super) fn would_overtake(&self, command: &Command) -> bool {
+        !self.pending.is_empty()
+            && !is_push(command)
+            && command.keys().iter().any(|it| self.pending.contains(it))
+    }
+
     /// Wakes the clients of the keys that a chunk may have changed.
     pub(super) fn note(&mut self, waiters: &Arc<Waiters>, chunk: &Chunk, outcome: &Outcome) {
         if waiters.is_empty()
