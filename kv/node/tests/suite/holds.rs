@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use engine::Cf;
-use proto::outcome::{Failure, Time};
+use proto::outcome::{Failure, RequestError, Time};
 use proto::peer::{RegionId, StoreId};
 use proto::store::StoreMessage;
 use raft::{Index, NodeId, ReadMode};
@@ -120,6 +120,17 @@ fn an_abandoned_hold_ends_by_the_time_of_its_own_region() {
     assert!(!cluster.answers.contains_key(&call), "the key is held");
     pass(&mut cluster, &mut now, 30);
     assert_eq!(cluster.answers.get(&call), Some(&Ok(vec![Response::Value(Some("old".into()))])));
+}
+
+#[test]
+fn too_many_elements_are_refused_before_any_is_held() {
+    let mut cluster = led_by(&[1, 1]);
+    let element = |at: u64| (format!("{}-{at}", key(1 + at % 2)).into(), vec![0; 1 << 20].into());
+    let (cf, pairs) = (types::layout::ELEMENTS, (0..9).map(element).collect());
+    submit(&mut cluster, 1, 1000, vec![Write::PutMany { cf, pairs, expiry: Expiry::Never }.into()]);
+    // No message is delivered, so nothing can be held.
+    cluster.drain(1);
+    assert!(matches!(cluster.answers.get(&1000), Some(Err(RequestError::Refused(_)))));
 }
 
 #[test]

@@ -5,8 +5,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use mark::mark;
-use proto::outcome::Outcome;
-use proto::peer::RegionId;
+use proto::outcome::{Outcome, RequestError};
+use proto::peer::{RegionError, RegionId};
+use types::layout::ELEMENTS;
 
 use super::Router;
 use super::atomic::{AtomicChunk, Next};
@@ -17,18 +18,30 @@ use super::places::Places;
 use super::tracked::{Sequel, TrackedWrite};
 use super::wholes::{Caller, Whole};
 use crate::cluster::job::{Job, Origin, Slot, Tracking, Via, Work};
-use crate::raw::command::Chunk;
+use crate::raw::command::{Chunk, Command, Write};
 use crate::raw::format::encode_key;
 use crate::raw::hold::{Hold, HoldAction, HoldId, HoldStep, Key};
 
 /// Ticks for which this store tries to end the holds of a chunk without its client.
 const SETTLE_TICKS: u32 = 100;
 
+/// Returns the bytes of the elements of collections that a chunk writes.
+fn element_bytes(chunk: &Chunk) -> u64 {
+    let is_of_elements = |command: &&Command| matches!(command, Command::Write(Write::PutMany { cf, .. } | Write::Delete { cf, .. }) if *cf == ELEMENTS);
+    chunk.commands.iter().filter(is_of_elements).map(|it| it.bytes() as u64).sum()
+}
+
 impl<R> Router<R> {
     /// Begins an atomic chunk whose keys are in several regions. It is what was `requested`, or the first command of that
     /// pipeline. That of a client becomes part of a group if it can.
     pub(super) fn begin_atomic(&mut self, job: Job<R>, chunk: Chunk, requested: &Chunk) {
         mark!("an atomic chunk has keys in several regions");
+        let (bytes, limit) = (element_bytes(&chunk), self.entry_bytes_max as u64);
+        if bytes > limit {
+            // Its decision would not fit either, and to hold so many keys would stall their regions.
+            let error = RegionError::RaftEntryTooLarge { bytes, limit };
+            return self.finish(job.origin, Err(RequestError::Refused(error.to_string())));
+        }
         let (Job { origin, via, deadline, arrival, .. }, directory) =
             (job, self.topology.directory());
         let (commands, is_atomic) = (&requested.commands[..], requested.is_atomic);
