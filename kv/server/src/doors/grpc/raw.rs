@@ -11,8 +11,8 @@ use grpc::kvrpcpb::{
     RawGetKeyTtlResponse, RawGetRequest, RawGetResponse, RawPutRequest, RawPutResponse,
     RawScanRequest, RawScanResponse,
 };
-use node::format::RAW_CFS;
-use node::{Condition, Expiry, Op, Read, Response, Scan, Ttl, Write};
+use node::format::{KEY_BYTES_MAX, RAW_CFS};
+use node::{Condition, Expiry, Failure, Op, Read, Response, Scan, Ttl, Write};
 
 use super::keys::Api;
 use super::refusal::{Refusal, refuse_if};
@@ -124,9 +124,14 @@ impl Handle<RawBatchPutRequest> for Store {
             let reason = "there must be one time to live, or one for each pair";
             return Err(Refusal::Text(reason.to_owned()));
         }
+        // A put that fails would not stop the others.
+        let lengths = pairs.iter().map(|(key, _)| key.len());
+        if let Some(bytes) = lengths.max().filter(|it| *it > KEY_BYTES_MAX) {
+            return Err(Failure::KeyTooLong { bytes, limit: KEY_BYTES_MAX }.into());
+        }
         let write = |((key, value), ttl)| Write::Put { cf, key, value, expiry: expiry(ttl) };
         let writes = pairs.into_iter().zip(ttls).map(write).map(node::Command::from).collect();
-        call.run_all(writes).await.map(|_| RawBatchPutResponse::default())
+        call.run_atomic(writes).await.map(|_| RawBatchPutResponse::default())
     }
 }
 
@@ -235,7 +240,12 @@ impl Handle<RawBatchScanRequest> for Store {
         let cf = cf_of(&request.cf)?;
         let (limit, keys_only) = (request.each_limit, request.key_only);
         let mut kvs = Vec::new();
-        for range in request.ranges {
+        let mut ranges = request.ranges.into_iter().peekable();
+        while let Some(mut range) = ranges.next() {
+            // As in TiKV, a range without an end reaches to the next one.
+            if let Some(next) = ranges.peek().filter(|_| range.end_key.is_empty()) {
+                range.end_key = next.start_key.clone();
+            }
             let order = Order { limit, keys_only, reverse: request.reverse };
             scan(&call, cf, order, (range.start_key, range.end_key), |pair| kvs.push(pair)).await?;
         }

@@ -300,6 +300,30 @@ fn an_undetermined_commit_is_no_error_of_a_key() {
 }
 
 #[tokio::test]
+async fn a_batch_is_put_whole_and_its_open_ranges_do_not_overlap() {
+    let server = Server::start(config(&[])).unwrap();
+    let client = Client::connect(address(&server)).await;
+    for (keys, is_stored) in
+        [(["a".to_owned(), "b".into()], true), (["c".into(), "d".repeat(70_000)], false)]
+    {
+        let pairs =
+            keys.map(|key| kvrpcpb::KvPair { key: key.into(), ..Default::default() }).to_vec();
+        let request =
+            kvrpcpb::RawBatchPutRequest { pairs, ttls: vec![0, 900], ..Default::default() };
+        let put: kvrpcpb::RawBatchPutResponse =
+            client.call("tikvpb.Tikv/RawBatchPut", &request).await.unwrap();
+        assert_eq!(put.error.is_empty(), is_stored, "{}", put.error);
+    }
+    let from =
+        |key: &'static str| kvrpcpb::KeyRange { start_key: key.into(), ..Default::default() };
+    let ranges = vec![from("a"), from("b")];
+    let request = kvrpcpb::RawBatchScanRequest { ranges, each_limit: 9, ..Default::default() };
+    let found: kvrpcpb::RawBatchScanResponse =
+        client.call("tikvpb.Tikv/RawBatchScan", &request).await.unwrap();
+    assert_eq!(Vec::from_iter(found.kvs.into_iter().map(|it| it.key)), ["a", "b"]);
+}
+
+#[tokio::test]
 async fn a_checksum_is_that_of_tikv() {
     let server = Server::start(config(&[])).unwrap();
     let client = Client::connect(address(&server)).await;
