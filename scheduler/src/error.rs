@@ -33,7 +33,8 @@ pub enum Error {
     /// No store has this id. A store that is told so does not belong to the cluster any more.
     #[error(
         "store {store} is not in the cluster: `tinykv admin stores` lists those that are. If the scheduler has lost \
-         its folder, keep the store's, and run `tinykv admin recover-scheduler` with the ids of all stores"
+         its folder, keep the store's, and run `tinykv admin recover-scheduler` with the ids of all stores. If the store was \
+         drained and forgotten, start it with an empty folder"
     )]
     UnknownStore {
         /// The id.

@@ -27,7 +27,7 @@ use client::Client;
 use node::{RequestError, Response};
 use parking_lot::Mutex;
 use proto::admin::EventKind;
-use proto::monitor::{Health, Query, Report};
+use proto::monitor::{Health, Query, Report, Verdict};
 use proto::scheduler::{Request, Timestamp};
 use scheduler::{Collect, Error, Notice, Options, Ready, Save, Scheduler};
 use tokio::sync::{mpsc, oneshot};
@@ -80,6 +80,8 @@ pub(crate) struct Scheduling {
     thread: Option<JoinHandle<()>>,
     /// The scheduler, if there is no other that could lead.
     alone: Option<Arc<Mutex<Scheduler>>>,
+    /// The group of schedulers; `None` if this one stands alone.
+    cluster: Option<Arc<Cluster>>,
     /// Options with which it connects to the other schedulers.
     client: client::Options,
     /// An idle link to the scheduler at this address, which led when it was last used.
@@ -145,7 +147,7 @@ impl Scheduling {
             users: Arc::new(UserDirectory::new(Arc::clone(&store))),
             store,
             service,
-            cluster,
+            cluster: cluster.clone(),
             client: client.clone(),
             leader: None,
             is_beginning: false,
@@ -162,6 +164,7 @@ impl Scheduling {
             calls: Some(calls),
             thread: Some(thread),
             alone,
+            cluster,
             client,
             to_leader: Mutex::default(),
         })
@@ -190,7 +193,16 @@ impl Scheduling {
         if let Some(calls) = &self.calls {
             let _ = calls.send(Call::Query(query, to));
         }
-        report.await.unwrap_or(Err(RequestError::Stopped))
+        let mut report = report.await.unwrap_or(Err(RequestError::Stopped))?;
+        if let (Report::Health(health), Some(cluster)) = (&mut report, &self.cluster) {
+            for scheduler in cluster.lost_members().await {
+                health.summary += &format!("; scheduler {scheduler} is not connected");
+                if health.verdict == Verdict::Healthy {
+                    health.verdict = Verdict::Degraded;
+                }
+            }
+        }
+        Ok(report)
     }
 
     /// Sends a query to the scheduler that leads, in this process or another one.

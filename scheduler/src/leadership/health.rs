@@ -96,6 +96,7 @@ impl Leadership {
             Some(effect),
             name(&survey.silent, "silent"),
             name(&survey.cut, "cut off from a leader"),
+            name(&survey.unknown, "not registered"),
             name(&survey.damaged, "holding damaged data"),
             name(&short, "short of disk space"),
             (stores < replicas)
@@ -114,6 +115,8 @@ struct Survey<'a> {
     silent: BTreeSet<StoreId>,
     /// Stores that the scheduler hears, but a leader does not reach.
     cut: BTreeSet<StoreId>,
+    /// Stores with a voter that a recovery has left out.
+    unknown: BTreeSet<StoreId>,
     /// Stores with a working voter whose data is damaged.
     damaged: BTreeSet<StoreId>,
     /// Number of regions in which that is so of every working voter.
@@ -124,8 +127,8 @@ struct Survey<'a> {
 
 impl<'a> Survey<'a> {
     fn new(leadership: &'a Leadership, silent: BTreeSet<StoreId>) -> Survey<'a> {
-        let (cut, damaged) = (BTreeSet::new(), BTreeSet::new());
-        Survey { leadership, silent, cut, damaged, unsound: 0, has_new_gap: false }
+        let (cut, unknown, damaged) = Default::default();
+        Survey { leadership, silent, cut, unknown, damaged, unsound: 0, has_new_gap: false }
     }
 
     fn judge_all(&mut self, health: &mut Health) {
@@ -169,6 +172,12 @@ impl<'a> Survey<'a> {
         for peer in known.voters() {
             voters += 1;
             if self.silent.contains(&peer.store) {
+                continue;
+            }
+            if !saving.state().stores.contains_key(&peer.store) {
+                // It may well work, but cannot restart.
+                self.unknown.insert(peer.store);
+                (working, sound) = (working + 1, sound + 1);
                 continue;
             }
             if liveness.is_cut(leader, peer.store) {

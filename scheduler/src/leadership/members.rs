@@ -6,7 +6,7 @@
 //! ```
 
 use proto::peer::{Region, StoreId};
-use proto::scheduler::Response;
+use proto::scheduler::{Response, StoreState};
 
 use super::Leadership;
 use crate::error::Error;
@@ -21,13 +21,15 @@ impl Leadership {
         }
         let state = self.saving.state();
         let is_other = |(id, record): &(&StoreId, &StoreRecord)| {
-            **id != store && record.phase == Phase::Serving
+            let is_down =
+                self.stores.get(**id).state(record, &state.config, self.now_ms) == StoreState::Down;
+            **id != store && record.phase == Phase::Serving && !is_down
         };
         let others = state.stores.iter().filter(is_other).count();
         let replicas = state.config.replicas as usize;
         if others < replicas && self.regions.load(store).is_some_and(|load| load.regions() > 0) {
             return Err(Error::invalid(format!(
-                "{others} other stores cannot hold {replicas} replicas: add a store first"
+                "{others} other stores cannot hold {replicas} replicas: add a store first, or start one that is down"
             )));
         }
         let is_founder = |region: &Region| region.peer_on(store).is_some();

@@ -77,7 +77,14 @@ impl Leadership {
             ));
         }
         let state = self.saving.state();
-        if state.cluster == cluster && stores.iter().all(|it| state.stores.contains_key(it)) {
+        if state.cluster == cluster {
+            // An earlier recovery may have left some out.
+            let missing: Vec<StoreId> =
+                stores.iter().copied().filter(|it| !state.stores.contains_key(it)).collect();
+            if state.stores.len() + missing.len() > STORES_MAX {
+                return Err(too_many_stores());
+            }
+            self.adopt(&missing);
             return Ok(Response::Done);
         }
         if state.cluster != 0 {
@@ -93,16 +100,22 @@ impl Leadership {
         state.ids_end = state.ids_end.max(self.timestamps.now().physical_ms() * IDS_PER_MS);
         // Running stores report all their regions only to a generation other than that of the lost scheduler.
         state.generation = state.generation.max(self.timestamps.now().physical_ms());
+        self.timestamps.skip(TIME_SKIPPED_MS);
+        state.timestamps_end = state.timestamps_end.max(self.timestamps.first_end());
+        self.ids = Ids::new(&self.saving);
+        self.adopt(stores);
+        Ok(Response::Done)
+    }
+
+    /// Registers stores of which only the ids are known.
+    fn adopt(&mut self, stores: &[StoreId]) {
         for store in stores {
+            let state = self.saving.change();
             state.store_next = state.store_next.max(store.0 + STORES_SKIPPED);
             state.stores.insert(*store, StoreRecord::default());
             self.stores.join(*store, self.now_ms);
         }
-        self.timestamps.skip(TIME_SKIPPED_MS);
-        state.timestamps_end = state.timestamps_end.max(self.timestamps.first_end());
-        self.ids = Ids::new(&self.saving);
         self.find_places();
-        Ok(Response::Done)
     }
 
     /// Returns the id of a new store. A retried request gets the same id.
@@ -113,8 +126,7 @@ impl Leadership {
             return Ok(*store);
         }
         if state.stores.len() >= STORES_MAX {
-            let reason = format!("the cluster has {STORES_MAX} stores: remove tombstones");
-            return Err(Error::invalid(reason));
+            return Err(too_many_stores());
         }
         let address = record.addresses.peer.clone();
         let state = self.saving.change();
@@ -182,6 +194,10 @@ impl Leadership {
             state.cluster = cluster;
         }
     }
+}
+
+fn too_many_stores() -> Error {
+    Error::invalid(format!("the cluster has {STORES_MAX} stores: remove tombstones"))
 }
 
 /// Whether two stores listen at one address, which only one of them can.

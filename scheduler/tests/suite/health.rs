@@ -95,6 +95,18 @@ fn a_replica_with_damaged_data_does_not_count() {
 }
 
 #[test]
+fn a_replica_on_a_store_that_is_not_registered_is_named() {
+    let (mut world, _) = cluster();
+    let mut report = world.regions.values().last().unwrap().report.clone();
+    let follower = report.region.peers.iter_mut().find(|it| it.id != report.leader.id).unwrap();
+    follower.store = StoreId(9);
+    report.region.epoch.conf_ver += 1;
+    world.shell.report(report);
+    let said = said(&mut world);
+    assert!(said.starts_with("degraded") && said.contains("store 9 is"), "{said}");
+}
+
+#[test]
 fn half_of_a_split_is_missed_only_after_some_seconds() {
     let (mut world, _) = cluster();
     let mut report = world.regions.values().last().unwrap().report.clone();

@@ -82,6 +82,15 @@ fn the_last_stores_are_not_drained() {
 }
 
 #[test]
+fn a_store_that_is_down_is_no_destination_of_a_drain() {
+    let (mut world, ids) = cluster(4, Config { store_down_ms: 30_000, ..Config::default() });
+    world.kill(ids[3]);
+    world.run(40_000);
+    let refused = world.shell.ask(Request::Drain { store: ids[0] });
+    assert!(matches!(refused, Err(Error::Invalid { .. })), "{refused:?}");
+}
+
+#[test]
 fn a_dead_store_is_replaced_after_its_time() {
     let config = Config { store_down_ms: 120_000, ..Config::default() };
     let (mut world, ids) = cluster(5, config);
@@ -182,6 +191,8 @@ fn a_new_scheduler_adopts_a_cluster_and_gives_out_nothing_twice() {
     let mut new = Shell::new(Options::default(), 2);
     let heartbeat = Heartbeat { store: first.store, ..Heartbeat::default() };
     assert!(new.ask(Request::Heartbeat(Box::new(heartbeat.clone()))).is_err());
+    let incomplete = Request::Recover { cluster: first.cluster, stores: vec![second.store] };
+    assert_eq!(new.ask(incomplete), Ok(Response::Done));
     (0..2).for_each(|_| assert_eq!(new.ask(recover(first.cluster)), Ok(Response::Done)));
     let [before, after] =
         [&mut lost, &mut new].map(|it| it.heartbeat(heartbeat.clone()).generation);

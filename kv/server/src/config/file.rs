@@ -76,7 +76,7 @@ fn add_store_file(file: &Path, given: &mut Flags) -> Result<(), ConfigError> {
         flags.extend(security(&setting)?);
         match tikv::store_flag(&setting.key) {
             Some(name) => flags.push(setting.to_flag_named(name, &command)?),
-            None if setting.key.contains('.') => given.ignored.push(setting.key.clone()),
+            None if setting.key.contains('.') => given.ignored.push(ignored(&setting, &command)?),
             None => flags.extend(setting.to_flag(&command)?),
         }
         if setting.key == "coprocessor.region-max-keys" {
@@ -97,12 +97,24 @@ pub(super) fn scheduler_flags(args: Vec<String>) -> Result<Flags, ConfigError> {
             match tikv::scheduler_flag(&setting.key) {
                 _ if has_key(&command, &setting.key) => flags.extend(setting.to_flag(&command)?),
                 Some(name) => flags.push(setting.to_flag_named(name, &command)?),
-                None => given.ignored.push(setting.key),
+                None if tikv::is_of_scheduler(&setting.key) => {
+                    given.ignored.push(ignored(&setting, &command)?)
+                }
+                None => flags.extend(setting.to_flag(&command)?),
             }
         }
         given.prepend(flags);
     }
     tikv::scheduler_flags(given).map_err(ConfigError::Together)
+}
+
+/// Returns the key of a setting of TiKV or PD that means nothing here. One of ours that has slipped into a section is an
+/// error: it may be the password.
+fn ignored(setting: &Setting, command: &Command) -> Result<String, ConfigError> {
+    match tikv::last_part(&setting.key).is_some_and(|it| has_key(command, &it.replace('_', "-"))) {
+        true => Err(setting.wrong("it belongs before the first section of the file")),
+        false => Ok(setting.key.clone()),
+    }
 }
 
 fn has_key(command: &Command, key: &str) -> bool {

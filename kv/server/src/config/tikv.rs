@@ -59,6 +59,17 @@ const SECTIONS: &str = "backup causal-ts cdc coprocessor coprocessor-v2 gc impor
     pessimistic-txn quota raft-engine raftdb raftstore readpool resolved-ts resource-control rocksdb security server \
     split storage";
 
+/// Keys of TiKV's file that end with the name of one of our flags, and mean something else.
+const NAMESAKES: [&str; 2] = ["storage.engine", "server.cluster-id"];
+
+/// Sections of PD's file, and its other top-level keys that mean nothing here.
+const SCHEDULER_KEYS: &str = "controller dashboard keyspace label-property labels log metric micro-service pd-server \
+    replication replication-mode schedule security tso advertise-peer-urls auto-compaction-mode auto-compaction-retention \
+    auto-compaction-retention-v2 cluster-version disable-strict-reconfig-check election-interval enable-grpc-gateway \
+    enable-local-tso enable-prevote force-new-cluster initial-cluster-state initial-cluster-token \
+    leader-priority-check-interval lease max-concurrent-tso-proxy-streamings max-request-bytes quota-backend-bytes \
+    tick-interval tso-proxy-recv-from-client-timeout tso-save-interval tso-update-physical-interval";
+
 /// Flags of either program that take a value, and mean nothing here.
 const IGNORED: [&str; 4] =
     ["--advertise-peer-urls", "--advertise-status-addr", "--capacity", "--metrics-addr"];
@@ -109,6 +120,16 @@ impl Flags {
 /// Whether a top-level key is a section of TiKV's file.
 pub(super) fn is_section(key: &str) -> bool {
     SECTIONS.split_whitespace().any(|section| section == key)
+}
+
+/// Whether a key, or the section that it is in, belongs to PD's file.
+pub(super) fn is_of_scheduler(key: &str) -> bool {
+    SCHEDULER_KEYS.split_whitespace().any(|it| key.split('.').next() == Some(it))
+}
+
+/// Returns the last part of a dotted key, unless TiKV is known to use that name for another setting.
+pub(super) fn last_part(key: &str) -> Option<&str> {
+    key.rsplit_once('.').filter(|_| !NAMESAKES.contains(&key)).map(|(_, last)| last)
 }
 
 /// Returns our flag for a dotted key of TiKV's file.

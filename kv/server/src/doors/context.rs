@@ -134,6 +134,12 @@ impl Context {
         addresses.into_iter().filter_map(member).collect()
     }
 
+    /// Returns the addresses for clients of the other members of this process's cluster, as far as it has met them.
+    pub(crate) fn other_natives(&self) -> Vec<String> {
+        let Mode::Cluster(cluster) = &self.mode else { return Vec::new() };
+        cluster.peers.status().into_iter().filter_map(|it| it.native).collect()
+    }
+
     /// Returns the reason why writes fail, if they do.
     pub(crate) fn failure(&self) -> Option<String> {
         self.halt.reason().or_else(|| self.service.driver.failure())

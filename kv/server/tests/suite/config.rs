@@ -169,6 +169,23 @@ fn flags_and_keys_of_tikv_are_understood() {
 }
 
 #[test]
+fn a_misplaced_or_misspelled_key_is_not_taken_for_one_of_tikv_or_pd() {
+    for (text, is_scheduler) in [
+        ("[server]\nrequirepass-file = 'x'", false),
+        ("[storage]\npath = 'x'", false),
+        ("[schedule]\nrequirepass_file = 'x'", true),
+        ("requirepass_file = 'x'", true),
+        ("replica = 5", true),
+    ] {
+        let (_file, path) = file(text);
+        let args = ["program", "--config", &path].map(str::to_owned).to_vec();
+        let parsed =
+            if is_scheduler { Request::parse_scheduler(args) } else { Request::parse(args) };
+        assert!(parsed.is_err_and(|it| it.to_string().contains(&path)), "{text}");
+    }
+}
+
+#[test]
 fn flags_and_keys_of_pd_are_understood() {
     let (_file, path) = file("name = 'b'\n[replication]\nmax-replicas = 1\n[schedule]\nx = 0.8");
     let parse = |more: &str| {

@@ -27,7 +27,14 @@ fn scheduler() -> (Cluster, String) {
 async fn ask(flag: &str, request: Request) -> Response {
     let address = flag.trim_start_matches("--scheduler=");
     let options = Options { retries: u32::MAX, ..Options::default() };
-    Client::connect(address, options).await.unwrap().scheduler(request).await.unwrap()
+    let client = Client::connect(address, options).await.unwrap();
+    loop {
+        match client.scheduler(request.clone()).await {
+            // A scheduler listens shortly before it leads.
+            Err(client::Error::Redirect { .. }) => tokio::task::yield_now().await,
+            response => return response.unwrap(),
+        }
+    }
 }
 
 #[tokio::test]

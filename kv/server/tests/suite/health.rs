@@ -2,10 +2,12 @@
 
 use std::net::SocketAddr;
 
+use client::AdminRequest;
 use testkit::wait_until;
 
 use crate::support::cluster::Cluster;
 use crate::support::http;
+use crate::support::members::admin;
 use crate::support::program::Program;
 use crate::support::resp::{Resp, encode};
 
@@ -87,4 +89,19 @@ fn a_scheduler_counts_stores_and_regions_under_the_names_of_pd() {
     assert!(metric("tinykv_write_group_chunks_bucket{le=\"+Inf\"}") > 0.0);
     // The metrics of its own store are there as well.
     assert!(metric("tinykv_engine_batches_total") > 0.0);
+}
+
+#[test]
+fn schedulers_name_each_other_and_miss_a_dead_one() {
+    let mut cluster = Cluster::start_scheduled(3, 1, &[]);
+    let schedulers = cluster.schedulers.as_mut().unwrap();
+    wait_until("a scheduler names all three", || {
+        admin(schedulers, &AdminRequest::Schedulers).as_array().unwrap().len() == 3
+    });
+    schedulers.kill(3);
+    wait_until("the health names it", || {
+        http::get(status(&schedulers.stores[&1]), "/health")
+            .1
+            .contains("scheduler 3 is not connected")
+    });
 }

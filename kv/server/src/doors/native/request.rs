@@ -110,8 +110,9 @@ impl<'a> Flight<'a> {
             // A scheduler is what the schedulers of its cluster are asked by.
             Request::Admin(AdminRequest::Schedulers) if is_scheduler => {
                 let own = self.context.addresses.get().and_then(|addresses| addresses.native);
-                let own = own.map(|address| address.to_string()).into_iter().collect();
-                return Some(Message::Response(Response::Admin(AdminResponse::Schedulers(own))));
+                let own = own.map(|address| address.to_string());
+                let all = own.into_iter().chain(self.context.other_natives()).collect();
+                return Some(Message::Response(Response::Admin(AdminResponse::Schedulers(all))));
             }
             Request::Admin(AdminRequest::Events) => return Some(self.events()),
             Request::Admin(request) => return self.launch(id, Op::Admin(request), None),
