@@ -82,7 +82,7 @@ impl Item {
         }
     }
 
-    /// Returns the element of a set that it is.
+    /// Returns the member of a set, if the item is one.
     pub(crate) fn member(&self) -> Option<&Bytes> {
         match self {
             Item::Member(member) => Some(member),

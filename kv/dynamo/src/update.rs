@@ -21,7 +21,7 @@ use crate::hash::hash;
 use crate::object::{Entry, Item, Kind, Object};
 use crate::version::{Actor, Dot, VersionVector};
 
-/// The length of a vector from which it gets no more derived actors, since none ever leaves it.
+/// Maximum length of a vector that gets derived actors. Actors are never removed.
 const ACTORS_MAX: usize = 256;
 
 /// Change of an object.
@@ -217,22 +217,23 @@ impl Object {
     fn make_counter(&mut self, event: &Event<'_>, field: Option<&Bytes>, number: i64) {
         let of = self.entries.iter().filter(|(_, entry)| entry.item.is_of(field));
         let last = of.max_by_key(|(dot, entry)| (entry.time, **dot));
-        let Some((&dot, &Entry { time, item: Item::Register { .. } })) = last else {
-            self.replace(|item| matches!(item, Item::Register { .. }) && item.is_of(field));
-            return;
-        };
-        self.replace(|item| item.is_of(field));
-        if number == 0 {
-            return;
-        }
-        let item = Item::Counter { field: field.cloned(), sum: number };
+        let value = last.filter(|(_, entry)| matches!(entry.item, Item::Register { .. }));
+        let value = value.map(|(dot, entry)| (*dot, entry.time));
+        self.replace(|item| matches!(item, Item::Register { .. }) && item.is_of(field));
+        // The parts of a concurrent counter stay, since their stores may still add to them.
+        let sum = number.saturating_sub(self.sum(field));
+        let Some((dot, time)) = value.filter(|_| sum != 0) else { return };
+        let item = Item::Counter { field: field.cloned(), sum };
         let name = [
             &dot.actor.epoch.to_be_bytes()[..],
             &[field.is_some().into()],
             field.map_or(&[][..], |it| it),
         ];
         let actor = Actor { epoch: hash(&name.concat()).max(1), ..dot.actor };
-        if self.seen.len() >= ACTORS_MAX && !self.seen.contains(Dot { actor, counter: 1 }) {
+        let is_full =
+            self.seen.len() >= ACTORS_MAX && !self.seen.contains(Dot { actor, counter: 1 });
+        // Under a shared dot, all stores must have the same entry.
+        if is_full || sum != number {
             return self.add(event, item);
         }
         self.seen.include(Dot { actor, ..dot });

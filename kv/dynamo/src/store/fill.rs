@@ -13,7 +13,7 @@ use proto::peer::StoreId;
 use super::Store;
 use crate::ring::key_of;
 
-/// Pages that are on their way at a time.
+/// Maximum number of page requests in flight.
 const PAGES: usize = 8;
 
 /// Transfer of a partition to this store.
@@ -43,7 +43,7 @@ impl Store {
         }
         let mut fills = std::mem::take(&mut self.fills);
         for (partition, fill) in &mut fills {
-            // Of the dead, only the replicas are waited for. Others hand over what they have when they return.
+            // Wait for a dead store only if it is a replica. Others hand off their data when they return.
             let replicas = self.replicas(*partition);
             fill.sources.retain(|store, _| self.is_alive(*store) || replicas.contains(store));
         }

@@ -7,7 +7,7 @@ use dynamo::{Claim, Level, Object, Seen, Start, Update, claim};
 use proto::dynamo::{Message, Ring};
 use proto::peer::StoreId;
 use sim_testkit::leaderless::{TICK, World, get, options, put, seeds, texts, update};
-use sim_testkit::lone::{Lone, after, value};
+use sim_testkit::lone::{Lone, after, apply_after, value};
 use tinykv_sim::queue::SECOND;
 
 fn keys(count: usize) -> impl Iterator<Item = String> {
@@ -153,6 +153,23 @@ fn a_counter_survives_being_set_again_and_again() {
         assert_eq!(texts(object.siblings()), ["6"]);
     }
     assert!(object.encode().len() < 200, "its vector does not grow");
+}
+
+#[test]
+fn a_counter_that_a_value_has_hidden_does_not_come_back() {
+    let step = |object: &mut Object, update, at| {
+        let seen = object.clone();
+        apply_after(object, update, at, &seen).unwrap();
+    };
+    let add = |by| Update::Increment { field: None, by };
+    let (mut setter, mut counter) = (Object::default(), Object::default());
+    step(&mut counter, add(100), (2, 1));
+    step(&mut setter, Update::Put("5".into()), (1, 2));
+    setter.join(&counter);
+    step(&mut setter, add(1), (1, 3));
+    step(&mut counter, add(1), (2, 4));
+    setter.join(&counter);
+    assert_eq!(texts(setter.siblings()), ["7"]);
 }
 
 #[test]
