@@ -105,10 +105,12 @@ pub(super) fn column(column: &ResultColumn, charset: Charset) -> Vec<u8> {
     ];
     // The length of the remaining fields.
     out.push(12);
-    let collation = match is_text {
-        true if charset == Charset::Latin1 && *ty != Type::Json => LATIN1,
-        true => UTF8,
-        false => BINARY,
+    let (collation, width) = match (is_text, charset, code) {
+        (false, ..) => (BINARY, width),
+        (true, Charset::Latin1, field::BLOB | field::JSON) => (LATIN1, width),
+        // One byte for each character.
+        (true, Charset::Latin1, _) => (LATIN1, width / 4),
+        (true, ..) => (UTF8, width),
     };
     out.put_u16_le(collation.into());
     out.put_u32_le(width);

@@ -7,7 +7,7 @@ use super::data::Request;
 use crate::datum::PACKET_BYTES_MAX;
 use crate::error::{Error, Result, bail, error};
 use crate::result::{Done, Sink};
-use crate::syntax::ast::{Expr, Statement};
+use crate::syntax::ast::{Definition, Expr, Statement};
 use crate::syntax::{Dialect, Parsed, Script};
 use crate::value::Value;
 
@@ -35,7 +35,11 @@ impl Session {
         }
         let selected = std::mem::replace(&mut self.database, database.map(str::to_owned));
         let result = self.execute_as(parsed, &parsed.summary, parameters, sink);
-        self.database = selected;
+        let is_dropped = |selected: &String| {
+            matches!(&parsed.statement, Statement::Define(it)
+                if matches!(&**it, Definition::DropDatabase { name, .. } if name == selected))
+        };
+        self.database = selected.filter(|it| result.is_err() || !is_dropped(it));
         self.publish(None);
         result
     }

@@ -13,7 +13,7 @@ use tokio::sync::watch;
 use crate::error::{Error, Result, error};
 use crate::fiber;
 
-/// Interval at which a session that only waits looks whether its client has left.
+/// Interval between checks for a disconnected client.
 const LOOK_EVERY: Duration = Duration::from_millis(500);
 
 /// A flag that statements check between rows, and that ends their waits. Clones share it.
@@ -92,7 +92,7 @@ impl Interrupt {
         })
     }
 
-    /// The same for a wait that is of no use once the client has left, and would keep its locks.
+    /// Like `block_on`, but also fails when the client disconnects, so that its locks are released.
     pub(super) fn block_for_client<T>(
         &self,
         runtime: &Handle,
