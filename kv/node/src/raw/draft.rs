@@ -44,7 +44,7 @@ pub struct Draft {
     times_of_day: BTreeSet<Time>,
     /// Bytes of the commands that have written.
     bytes: usize,
-    /// The part of those that later commands have overwritten, as of the last count.
+    /// Bytes that later commands have overwritten, as of the last recount.
     overwritten: usize,
 }
 

@@ -47,7 +47,7 @@ impl Reader<'_> {
                 Some(now) if now == value => return whole(value, &header, elements).map(Some),
                 Some(_) => {}
             }
-            let reason = "it is being changed, so it must be read as a backup would";
+            let reason = "it changed during the export, and cannot be read from a backup's view";
             let pinned = Pinned::of_key(self.global, &self.client, key).await.context(reason)?;
             let found = self.read_pinned(&pinned, key).await;
             pinned.release().await;

@@ -9,7 +9,7 @@ use tinykv_client::{AdminRequest, AdminResponse, Client, Error, Pair};
 
 use crate::cli::Global;
 
-/// A view of the store that leads a key. It ends by itself if it is not released.
+/// A view of the store that leads a key. It expires unless it is released.
 pub(super) struct Pinned {
     client: Client,
     id: u64,

@@ -245,6 +245,10 @@ impl Handle<RawBatchScanRequest> for Store {
             // As in TiKV, a range without an end reaches to the next one.
             if let Some(next) = ranges.peek().filter(|_| range.end_key.is_empty()) {
                 range.end_key = next.start_key.clone();
+                if !range.end_key.is_empty() && (range.start_key > range.end_key) != request.reverse
+                {
+                    return Err(Refusal::Text("Invalid KeyRanges".to_owned()));
+                }
             }
             let order = Order { limit, keys_only, reverse: request.reverse };
             scan(&call, cf, order, (range.start_key, range.end_key), |pair| kvs.push(pair)).await?;

@@ -212,7 +212,7 @@ async fn execute(
             Box::pin(keyless::run(session, step, command, output)).await
         }
         Ok(Step::Call(call)) => {
-            session.complete(output).await;
+            Box::pin(session.complete_and_hand_over(output)).await;
             if Kind::of(session, spec) == Some(Kind::Transactions) {
                 let alone = (spec.index, vec![(*call).into()], None);
                 return Box::pin(pipeline.transactions.add(session, batches, alone, output)).await;

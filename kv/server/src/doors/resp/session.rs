@@ -371,14 +371,8 @@ impl<'a> Session<'a> {
     ) {
         let bytes = command.bytes();
         // One that is refused for its size does not concern the others.
-        if bytes >= CHUNK_BYTES_MAX {
-            self.complete(output).await;
-        }
-        if self.wakes.would_overtake(&command) {
-            self.complete(output).await;
-            if let Some(handover) = self.wakes.take_handover() {
-                Box::pin(handover.finish()).await;
-            }
+        if bytes >= CHUNK_BYTES_MAX || self.wakes.would_overtake(&command) {
+            Box::pin(self.complete_and_hand_over(output)).await;
         }
         self.wakes.note_pending(&self.context.hub.waiters, &command);
         self.chunk_bytes += bytes;
@@ -386,6 +380,14 @@ impl<'a> Session<'a> {
         self.renders.push((index, render));
         if self.chunk.len() >= CHUNK_COMMANDS_MAX || self.chunk_bytes >= CHUNK_BYTES_MAX {
             self.complete(output).await;
+        }
+    }
+
+    /// Executes the pending chunk, and waits for the blocked clients that it wakes.
+    pub(super) async fn complete_and_hand_over(&mut self, output: &mut BytesMut) {
+        self.complete(output).await;
+        if let Some(handover) = self.wakes.take_handover() {
+            handover.finish().await;
         }
     }
 

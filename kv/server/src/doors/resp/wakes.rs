@@ -22,7 +22,7 @@ pub(super) struct Wakes {
 /// Whether a command only adds to a collection, so that it takes nothing from a blocked client.
 fn is_push(command: &Command) -> bool {
     let name = command.call().map(|it| it.spec().name);
-    matches!(name, Some("lpush" | "rpush" | "zadd" | "xadd"))
+    matches!(name, Some("lpush" | "rpush" | "zadd" | "zincrby" | "xadd"))
 }
 
 impl Wakes {
@@ -37,7 +37,7 @@ impl Wakes {
         self.pending.clear();
     }
 
-    /// Whether a command in the pending chunk would get at elements before the clients that wait for them.
+    /// Whether a command would overtake the clients that are blocked on a key to which the pending chunk pushes.
     pub(super) fn would_overtake(&self, command: &Command) -> bool {
         !self.pending.is_empty()
             && !is_push(command)
