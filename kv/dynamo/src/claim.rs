@@ -7,6 +7,7 @@
 //! A plan moves at most one replica of a partition, unless stores leave or the partition lacks replicas. So a majority of
 //! the replicas usually has all data, and reads need not search for it. What remains uneven is moved by the next plan.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use proto::dynamo::Ring;
@@ -35,6 +36,7 @@ pub fn claim(old: &Ring, claim: &Claim) -> Ring {
     let mut draft = Draft::new(old, claim);
     draft.replace_and_remove();
     draft.fill();
+    draft.spread_over_racks();
     while draft.balance(is_new) {}
     draft.spread_coordinators();
     Ring { version: old.version + 1, replicas: draft.replicas }
@@ -130,6 +132,30 @@ impl Draft<'_> {
                 let (store, _) = best.expect("there are more stores than replicas");
                 let store = *store;
                 self.add(partition, store);
+                self.changed.insert(partition);
+            }
+        }
+    }
+
+    /// Moves one replica of each partition that could be in more racks, as after the labels of a store have changed.
+    fn spread_over_racks(&mut self) {
+        for partition in 0..self.replicas.len() {
+            let replicas = &self.replicas[partition];
+            let mut moves = Vec::new();
+            for from in replicas.iter().filter(|_| !self.changed.contains(&partition)) {
+                let others: Vec<StoreId> =
+                    replicas.iter().copied().filter(|store| store != from).collect();
+                let crowd = self.in_rack_of(&others, *from);
+                for (to, load) in self.loads.iter().filter(|(to, _)| !replicas.contains(to)) {
+                    let gain = crowd.saturating_sub(self.in_rack_of(&others, *to));
+                    moves.extend(
+                        (gain > 0).then(|| (gain, Reverse(*load), self.loads[from], *from, *to)),
+                    );
+                }
+            }
+            if let Some((.., from, to)) = moves.into_iter().max() {
+                self.remove(partition, from);
+                self.add(partition, to);
                 self.changed.insert(partition);
             }
         }

@@ -11,18 +11,16 @@
 //! study of convergent and commutative replicated data types", 2011). If a counter is removed while another
 //! store adds to it, the part of that store stays whole: such a counter may keep more than that addition.
 
+mod conversion;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use crate::error::{Error, Result};
-use crate::hash::hash;
 use crate::object::{Entry, Item, Kind, Object};
 use crate::version::{Actor, Dot, VersionVector};
-
-/// Maximum length of a vector that gets derived actors. Actors are never removed.
-const ACTORS_MAX: usize = 256;
 
 /// Change of an object.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -208,36 +206,6 @@ impl Object {
     fn replace(&mut self, is_meant: impl Fn(&Item) -> bool) -> Vec<Item> {
         let removed = self.entries.extract_if(.., |_, entry| is_meant(&entry.item));
         removed.map(|(_, entry)| entry.item).collect()
-    }
-
-    /// Turns the value of the key or of a field into a counter with the same `number`, and removes the siblings that it hides.
-    ///
-    /// Several stores may do so at the same time, and the number must count once. So its entry gets a dot that they all derive
-    /// from that of the value. Each field has an actor of its own for that, since a vector has no gaps.
-    fn make_counter(&mut self, event: &Event<'_>, field: Option<&Bytes>, number: i64) {
-        let of = self.entries.iter().filter(|(_, entry)| entry.item.is_of(field));
-        let last = of.max_by_key(|(dot, entry)| (entry.time, **dot));
-        let value = last.filter(|(_, entry)| matches!(entry.item, Item::Register { .. }));
-        let value = value.map(|(dot, entry)| (*dot, entry.time));
-        self.replace(|item| matches!(item, Item::Register { .. }) && item.is_of(field));
-        // The parts of a concurrent counter stay, since their stores may still add to them.
-        let sum = number.saturating_sub(self.sum(field));
-        let Some((dot, time)) = value.filter(|_| sum != 0) else { return };
-        let item = Item::Counter { field: field.cloned(), sum };
-        let name = [
-            &dot.actor.epoch.to_be_bytes()[..],
-            &[field.is_some().into()],
-            field.map_or(&[][..], |it| it),
-        ];
-        let actor = Actor { epoch: hash(&name.concat()).max(1), ..dot.actor };
-        let is_full =
-            self.seen.len() >= ACTORS_MAX && !self.seen.contains(Dot { actor, counter: 1 });
-        // Under a shared dot, all stores must have the same entry.
-        if is_full || sum != number {
-            return self.add(event, item);
-        }
-        self.seen.include(Dot { actor, ..dot });
-        self.entries.insert(Dot { actor, ..dot }, Entry { time, item });
     }
 
     /// Adds `by` to the counter of the key, or of a field.

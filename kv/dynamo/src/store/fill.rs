@@ -3,11 +3,11 @@
 //! It fetches the whole partition page by page, while it serves already. It asks every other store, since the data may still be
 //! on former replicas alone. Until it has all, its answers to reads carry a flag, and do not count where others can be asked.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use engine::Range;
-use proto::dynamo::Message;
+use proto::dynamo::{Message, Role};
 use proto::peer::StoreId;
 
 use super::Store;
@@ -15,6 +15,9 @@ use crate::ring::key_of;
 
 /// Maximum number of page requests in flight.
 const PAGES: usize = 8;
+
+/// Number of unanswered requests for a page after which its source counts as dead, whatever other stores say of it.
+const ATTEMPTS_MAX: u32 = 8;
 
 /// Transfer of a partition to this store.
 #[derive(Debug)]
@@ -28,6 +31,8 @@ struct Source {
     after: Bytes,
     /// Tick of the last request for this page; 0: none.
     asked_at: u64,
+    /// Number of requests for this page.
+    attempts: u32,
 }
 
 impl Store {
@@ -41,15 +46,38 @@ impl Store {
                 self.fills.insert(partition, Fill { sources });
             }
         }
+        let silent = self.sources_asked_beyond(ATTEMPTS_MAX);
         let mut fills = std::mem::take(&mut self.fills);
         for (partition, fill) in &mut fills {
-            // Wait for a dead store only if it is a replica. Others hand off their data when they return.
-            let replicas = self.replicas(*partition);
-            fill.sources.retain(|store, _| self.is_alive(*store) || replicas.contains(store));
+            let answers = |store: &StoreId| self.is_alive(*store) && !silent.contains(store);
+            fill.sources.retain(|store, _| answers(store) || self.is_awaited(*store, *partition));
         }
         self.fills = fills;
         self.request_pages();
         self.end_fills();
+    }
+
+    /// Whether a fill waits for a store that does not answer: a replica, or one that may have the only copy. Others hand off
+    /// their data when they return.
+    fn is_awaited(&self, store: StoreId, partition: u16) -> bool {
+        let (replicas, members) = (self.replicas(partition), &self.local.state.members);
+        let role = |store: &StoreId| members.get(store).map_or(Role::Removed, |it| it.role);
+        let departs = |role: Role| matches!(role, Role::Leaving | Role::ReplacedBy(_));
+        // A plan moves one replica of a partition, and those of the stores that depart.
+        let departing = members.values().filter(|it| departs(it.role)).count();
+        let may_all_be_new = match role(&store) {
+            Role::Removed => false,
+            role if departs(role) => departing >= replicas.len(),
+            _ => replicas.len() == 1,
+        };
+        may_all_be_new || replicas.contains(&store)
+    }
+
+    /// Returns the stores that were asked for one page more often than `attempts`, and have not sent it.
+    fn sources_asked_beyond(&self, attempts: u32) -> BTreeSet<StoreId> {
+        let sources = self.fills.values().flat_map(|fill| &fill.sources);
+        let slow = sources.filter(|(_, it)| it.asked_at != 0 && it.attempts > attempts);
+        slow.map(|(store, _)| *store).collect()
     }
 
     fn request_pages(&mut self) {
@@ -58,16 +86,23 @@ impl Store {
         }
         let (now, patience) = (self.tick, 4 * self.options.retry_ticks);
         let is_due = |source: &Source| source.asked_at == 0 || now - source.asked_at >= patience;
-        let sources = self.fills.values().flat_map(|fill| fill.sources.values());
-        let free = PAGES.saturating_sub(sources.filter(|it| !is_due(it)).count());
+        // A slow store gets only repeated requests, which take no slot from the others.
+        let slow = self.sources_asked_beyond(1);
+        let sources = self.fills.values().flat_map(|fill| &fill.sources);
         let state = &self.local.state;
+        let is_alive = |store: &StoreId| crate::members::is_alive(state, *store);
+        let in_flight = |(store, source): &(&StoreId, &Source)| {
+            source.asked_at != 0 && is_alive(store) && !slow.contains(store)
+        };
+        let mut free = PAGES.saturating_sub(sources.filter(in_flight).count());
         let mut requests = Vec::new();
         for (partition, fill) in &mut self.fills {
             for (store, source) in &mut fill.sources {
-                if is_due(source)
-                    && requests.len() < free
-                    && crate::members::is_alive(state, *store)
-                {
+                let is_first = source.asked_at == 0;
+                let has_slot = !is_first || free > 0 && !slow.contains(store);
+                if is_due(source) && has_slot && is_alive(store) {
+                    free -= usize::from(is_first);
+                    source.attempts = if is_first { 1 } else { source.attempts + 1 };
                     source.asked_at = now;
                     let after = source.after.clone();
                     requests.push((*store, Message::Fetch { partition: *partition, after }));
@@ -129,7 +164,7 @@ impl Store {
         }
         match next {
             Some(after) => {
-                fill.sources.insert(from, Source { after, asked_at: 0 });
+                fill.sources.insert(from, Source { after, ..Source::default() });
             }
             None => {
                 fill.sources.remove(&from);

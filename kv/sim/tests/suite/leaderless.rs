@@ -173,6 +173,31 @@ fn a_counter_that_a_value_has_hidden_does_not_come_back() {
 }
 
 #[test]
+fn a_value_that_hides_a_counter_is_incremented_at_several_stores_at_once() {
+    let stepped = |object: &Object, update, at| {
+        let mut next = object.clone();
+        apply_after(&mut next, update, at, object).unwrap();
+        next
+    };
+    let joined = |mut one: Object, other: &Object| {
+        one.join(other);
+        one
+    };
+    let add = |by| Update::Increment { field: None, by };
+    let mut object = Object::default();
+    for time in [10, 20, 30] {
+        // Store 2 adds twice without knowing of the value, and store 1 learns only of the first addition.
+        let set = stepped(&object, Update::Put("5".into()), (1, time + 2));
+        let early = stepped(&object, add(100), (2, time));
+        let late = stepped(&early, add(30), (2, time + 1));
+        let first = stepped(&joined(set.clone(), &early), add(1), (1, time + 3));
+        let third = stepped(&joined(set, &late), add(1), (3, time + 3));
+        object = joined(joined(first, &third), &late);
+        assert_eq!(texts(object.siblings()), ["7"], "at {time}");
+    }
+}
+
+#[test]
 fn a_hash_of_passing_counters_stops_growing() {
     let mut object = Object::default();
     for round in 1..2000 {
@@ -202,6 +227,33 @@ fn a_dead_store_that_is_replaced_delays_no_fill() {
     assert!(keys(40).all(|key| world.holders(&key).contains(&4)));
 }
 
+#[test]
+fn a_fill_waits_for_a_dead_store_with_the_only_copy() {
+    let mut world = World::with(1, 2, |options| options.copies = 1);
+    write_all(&mut world, 40);
+    world.with_store(1, |it| it.leave(StoreId(2))).unwrap();
+    world.crash(2, None);
+    let plan = world.store(1).plan().unwrap();
+    world.with_store(1, |it| it.commit(plan)).unwrap();
+    world.pass(10 * SECOND);
+    assert_eq!(world.store(1).status().incomplete, 4);
+    world.start(2);
+    world.until("it has the data", |world| world.store(1).status().incomplete == 0);
+    assert!(keys(40).all(|key| world.holders(&key).contains(&1)));
+}
+
+#[test]
+fn one_broken_link_stalls_only_the_fills_that_need_it() {
+    let mut world = World::with(1, 6, |options| options.partitions = 64);
+    write_all(&mut world, 40);
+    world.cut(&[2], &[3]);
+    world.lose_disk(2);
+    let has_both = |it: &&Vec<StoreId>| it.contains(&StoreId(2)) && it.contains(&StoreId(3));
+    let shared = world.store(1).state().ring.replicas.iter().filter(has_both).count();
+    world.until("it fills", |world| world.store(2).status().incomplete as usize > shared);
+    world.until("it is done", |world| world.store(2).status().incomplete as usize == shared);
+}
+
 fn claim_of(racks: impl Iterator<Item = String>) -> Claim {
     let stores = (1..).map(StoreId).zip(racks).collect();
     Claim { partitions: 64, copies: 3, stores, replaced: BTreeMap::new() }
@@ -213,6 +265,21 @@ fn replicas_are_in_distinct_zones_whatever_their_racks() {
     for replicas in claim(&Ring::default(), &claims).replicas {
         let zones: BTreeSet<u64> = replicas.iter().map(|store| (store.0 - 1) / 2).collect();
         assert_eq!(zones.len(), 3, "{replicas:?}");
+    }
+}
+
+#[test]
+fn plans_follow_labels_that_were_unknown_at_first() {
+    let mut ring = claim(&Ring::default(), &claim_of((0..6).map(|_| String::new())));
+    for zones in [[0, 1, 2, 0, 1, 2], [0, 0, 1, 1, 2, 2]] {
+        let claims = claim_of(zones.iter().map(|zone| format!("zone={zone}")));
+        ring = (0..4).fold(ring, |ring, _| claim(&ring, &claims));
+        for replicas in &ring.replicas {
+            let zones: BTreeSet<&String> = replicas.iter().map(|it| &claims.stores[it]).collect();
+            assert_eq!(zones.len(), 3, "{replicas:?}");
+        }
+        let load = |store| ring.replicas.iter().filter(|it| it.contains(store)).count();
+        assert!(claims.stores.keys().all(|store| load(store) == 32));
     }
 }
 
