@@ -77,6 +77,13 @@ pub(crate) fn a_restore_takes_a_prefix_and_mixes_no_sql_data() {
     assert_eq!(read(), "5 6 5 6");
     running.client(&format!("restore {path} --prefix= --overwrite"));
     assert_eq!(read(), "5 5 5 6");
+
+    // An interrupted restore of another backup has left a table, and the version of an unused catalog.
+    running.client("txn put m_version 1");
+    running.client("txn put m_object/table/2 {}");
+    assert!(running.client_fails(&format!("restore {path} --overwrite")).contains("--database"));
+    running.client("txn rm m_object/table/2");
+    running.client(&format!("restore {path} --overwrite"));
 }
 
 pub(crate) fn a_leaderless_backup_keeps_siblings() {
@@ -130,4 +137,26 @@ pub(crate) fn a_restore_replaces_a_collection_whole() {
         running.client(&format!("restore {path} --overwrite"));
         assert_eq!(redis("SISMEMBER s b\nSISMEMBER s a"), ":0 :1 +OK ");
     }
+}
+
+pub(crate) fn an_export_has_a_collection_that_transactions_across_regions_change() {
+    let programs = Programs::new();
+    let running = programs.start(" --nodes 1 --without-scheduler -- --split-keys m");
+    let address = programs.column("resp_address").remove(0);
+    let redis = |commands: &str| exchange(&address, &format!("{commands}\nQUIT\n"));
+    // The decision is recorded with the first key: the header of `b`, or the other key beside `y`.
+    let push = "MULTI\nRPUSH b x\nINCR z\nEXEC\nMULTI\nRPUSH y x\nINCR a\nEXEC\n";
+    redis(push);
+    std::thread::scope(|scope| {
+        let exports = scope.spawn(|| [(); 20].map(|()| running.client("export")));
+        wait_until("the exports are done", || {
+            assert!(!redis(&push.repeat(10)).contains('-'));
+            exports.is_finished()
+        });
+        for line in exports.join().unwrap().iter().flat_map(|it| it.lines()) {
+            let record: serde_json::Value = serde_json::from_str(line).unwrap();
+            let mut elements = record["elements"].as_array().into_iter().flatten();
+            assert!(elements.all(|it| it == "x" || it[0] == "x"), "{line}");
+        }
+    });
 }

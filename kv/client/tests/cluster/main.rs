@@ -55,6 +55,7 @@ fn tests() -> Vec<Trial> {
         faults::all_processes_end_with_start,
         partition::a_leader_that_is_cut_off_is_replaced,
         backup::a_restore_takes_a_prefix_and_mixes_no_sql_data,
+        backup::an_export_has_a_collection_that_transactions_across_regions_change,
         routing::no_store_forwards_the_steps_of_a_transaction,
         routing::no_store_forwards_a_batch_of_one_region,
         health::an_outage_is_reported_everywhere,

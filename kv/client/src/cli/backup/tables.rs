@@ -64,16 +64,28 @@ pub(super) fn would_mix(backup: Records<'_>, target: Records<'_>) -> backup::Res
     let only_sql = |record: &backup::Result<(Key, Value)>| {
         record.as_ref().map_or(true, |(key, _)| is_content(key))
     };
-    let (mut has_sql, mut differs, mut is_unused) = (false, false, false);
+    let (mut has_sql, mut differs, mut differs_in_setup, mut is_unused) =
+        (false, false, false, false);
     for aligned in
         backup::align(Box::new(backup.filter(only_sql)), Box::new(target.filter(only_sql)))
     {
         let (key, (ours, theirs)) = aligned?;
         has_sql |= ours.is_some();
-        differs |= theirs.is_some() && theirs != ours;
+        if theirs.is_some() && theirs != ours {
+            *(if is_setup(&key) { &mut differs_in_setup } else { &mut differs }) = true;
+        }
+        // An interrupted restore leaves this version too.
         is_unused |= key.bytes == VERSION && theirs == Some(Value::Plain("1".into()));
     }
-    Ok(has_sql && differs && !is_unused)
+    Ok(has_sql && (differs || differs_in_setup && !is_unused))
+}
+
+/// Whether a key is of a kind that a SQL server creates at its first start.
+fn is_setup(key: &Key) -> bool {
+    let is_database = |name: &[u8]| name.starts_with(b"database/");
+    is_version(key)
+        || is_account(key)
+        || key.bytes.strip_prefix(OBJECTS.as_bytes()).is_some_and(is_database)
 }
 
 /// The objects of a database, or one of its tables, from a backup.

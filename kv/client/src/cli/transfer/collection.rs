@@ -59,13 +59,9 @@ impl Reader<'_> {
     }
 
     async fn read_pinned(&self, pinned: &Pinned, key: &Bytes) -> anyhow::Result<Option<Whole>> {
-        let Some((_, value)) = pinned.read(self.cf, key, &[key, &[0][..]].concat()).await?.pop()
-        else {
-            return Ok(None);
-        };
+        let Some((value, elements)) = pinned.read(self.cf, key).await? else { return Ok(None) };
         let Some(header) = Header::decode(&value) else { return Ok(Some((value, None))) };
-        let (start, end) = element_bounds(key, header.generation);
-        whole(value, &header, pinned.read(ELEMENTS, &start, &end).await?).map(Some)
+        whole(value, &header, elements).map(Some)
     }
 }
 

@@ -5,7 +5,9 @@ use bytes::Bytes;
 use engine::{Cf, Range};
 use node::format::{decode_value, encode_key, encode_range};
 use proto::backup::{Request, Response};
+use proto::outcome::Time;
 use tinykv_client::{AdminRequest, AdminResponse, Client, Error, Pair};
+use types::layout::{ELEMENTS, Header, element_bounds};
 
 use crate::cli::Global;
 
@@ -34,10 +36,31 @@ impl Pinned {
         pinned.ask(Request::Pin { id: pinned.id }).await.map(|_| pinned)
     }
 
-    /// Returns the pairs from `start` to before `end`, with `start` removed from their keys, which must begin with it.
-    pub(super) async fn read(&self, cf: Cf, start: &[u8], end: &[u8]) -> anyhow::Result<Vec<Pair>> {
-        let (Range { start: mut next, end }, skipped) =
-            (encode_range(start, Some(end)), encode_key(start).len());
+    /// Returns the value of a key, and its elements by their subkeys if it is a collection.
+    pub(super) async fn read(
+        &self,
+        cf: Cf,
+        key: &[u8],
+    ) -> anyhow::Result<Option<(Bytes, Vec<Pair>)>> {
+        let Some(own) = self.stored(cf, key, &[key, &[0]].concat()).await?.pop() else {
+            return Ok(None);
+        };
+        let Some(value) = settled((cf, &own), (cf, &own))? else { return Ok(None) };
+        let mut elements = Vec::new();
+        if let Some(header) = Header::decode(&value) {
+            let (start, end) = element_bounds(key, header.generation);
+            let skipped = encode_key(&start).len();
+            for pair in self.stored(ELEMENTS, &start, &end).await? {
+                let subkey = pair.0.slice(skipped.min(pair.0.len())..);
+                elements.extend(settled((ELEMENTS, &pair), (cf, &own))?.map(|it| (subkey, it)));
+            }
+        }
+        Ok(Some((value, elements)))
+    }
+
+    /// Returns the engine's pairs for the keys from `start` to before `end`.
+    async fn stored(&self, cf: Cf, start: &[u8], end: &[u8]) -> anyhow::Result<Vec<Pair>> {
+        let Range { start: mut next, end } = encode_range(start, Some(end));
         let mut pairs = Vec::new();
         loop {
             let request =
@@ -45,9 +68,7 @@ impl Pinned {
             let Response::Page(page) = self.ask(request).await? else {
                 bail!("the store answered another request")
             };
-            for (key, value) in &page.pairs {
-                pairs.push((key.slice(skipped.min(key.len())..), decode_value(value)?.data));
-            }
+            pairs.extend(page.pairs.iter().cloned());
             let Some((last, _)) = page.pairs.last().filter(|_| page.has_more) else {
                 return Ok(pairs);
             };
@@ -65,4 +86,17 @@ impl Pinned {
             _ => bail!("the store answered another request"),
         }
     }
+}
+
+/// Returns the value of an engine's pair, which is `header` or one of its elements; `None` for a held key that is absent.
+///
+/// A command across regions changes a collection in one step, unless its decision is recorded in the header: then the elements
+/// change first. So no other key needs to be consulted.
+fn settled((cf, (key, value)): (Cf, &Pair), header: (Cf, &Pair)) -> engine::Result<Option<Bytes>> {
+    let (header_cf, (header_key, header)) = header;
+    let first = |cf: Cf, key: Bytes| {
+        engine::Result::Ok((cf == header_cf && key == header_key).then(|| header.clone()))
+    };
+    let value = decode_value(&node::settled_value((cf, key), value.clone(), first)?)?;
+    Ok((value.expiry != Some(Time(0))).then_some(value.data))
 }
