@@ -174,12 +174,9 @@ impl<'a> Survey<'a> {
             if self.silent.contains(&peer.store) {
                 continue;
             }
-            if !saving.state().stores.contains_key(&peer.store) {
-                // It may well work, but cannot restart.
-                self.unknown.insert(peer.store);
-                (working, sound) = (working + 1, sound + 1);
-                continue;
-            }
+            // A store that is not registered may well work, but cannot restart.
+            let is_registered = saving.state().stores.contains_key(&peer.store);
+            self.unknown.extend((!is_registered).then_some(peer.store));
             if liveness.is_cut(leader, peer.store) {
                 self.cut.insert(peer.store);
                 continue;
@@ -190,7 +187,7 @@ impl<'a> Survey<'a> {
                 continue;
             }
             sound += 1;
-            current += u32::from(!lags(peer));
+            current += u32::from(is_registered && !lags(peer));
         }
         self.unsound += u64::from(working > 0 && sound == 0);
         let quorum = voters / 2 + 1;

@@ -96,14 +96,20 @@ fn a_replica_with_damaged_data_does_not_count() {
 
 #[test]
 fn a_replica_on_a_store_that_is_not_registered_is_named() {
-    let (mut world, _) = cluster();
+    let (mut world, ids) = cluster();
     let mut report = world.regions.values().last().unwrap().report.clone();
+    let leader = report.leader.store;
     let follower = report.region.peers.iter_mut().find(|it| it.id != report.leader.id).unwrap();
     follower.store = StoreId(9);
     report.region.epoch.conf_ver += 1;
     world.shell.report(report);
     let said = said(&mut world);
     assert!(said.starts_with("degraded") && said.contains("store 9 is"), "{said}");
+
+    let mut pulse = Pulse::new(world.shell.status().cluster, leader);
+    pulse.unreachable = ids.into_iter().chain([StoreId(9)]).filter(|it| *it != leader).collect();
+    world.shell.scheduler.query(Query::Pulse(pulse)).unwrap();
+    assert!(world.shell.health().unavailable.contains(b"z"), "its leader reaches nobody");
 }
 
 #[test]
