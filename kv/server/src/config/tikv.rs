@@ -60,7 +60,12 @@ const SECTIONS: &str = "backup causal-ts cdc coprocessor coprocessor-v2 gc impor
     split storage";
 
 /// Keys of TiKV's file that end with the name of one of our flags, and mean something else.
-const NAMESAKES: [&str; 2] = ["storage.engine", "server.cluster-id"];
+const NAMESAKES: [&str; 4] = [
+    "raftstore.consistency-check-interval",
+    "server.cluster-id",
+    "storage.engine",
+    "storage.io-rate-limit.mode",
+];
 
 /// Sections of PD's file, and its other top-level keys that mean nothing here.
 const SCHEDULER_KEYS: &str = "controller dashboard keyspace label-property labels log metric micro-service pd-server \

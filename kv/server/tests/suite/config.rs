@@ -165,6 +165,10 @@ fn flags_and_keys_of_tikv_are_understood() {
     assert_eq!(store.ignored, ["--capacity", "rocksdb.titan.ratio"]);
     let store = config(&["--pd-endpoints=http://c:3", "--config", &path]);
     assert_eq!(store.scheduler.to_string(), "c:3");
+    let (_file, path) = file(
+        "[raftstore]\nconsistency-check-interval = '1h'\n[storage.io-rate-limit]\nmode = 'write-only'",
+    );
+    assert_eq!(config(&["-C", &path]).ignored.len(), 2, "they are namesakes of our keys");
     assert!(error("[server]\naddr = 7").starts_with("FILE:2: `server.addr`"));
 }
 
