@@ -5,7 +5,7 @@
 //! leave any row to the server. It does so with each row that causes a warning or an error, which the server then reports.
 //!
 //! ```text
-//!  program   03  MessagePack
+//!  program   04  MessagePack
 //!  narrowed  fe  MessagePack of some ranges, and then a program
 //!  pair      key, or nothing  ->  row  |  ff  MessagePack of a group's first row and its partial results
 //! ```
@@ -23,7 +23,7 @@ use crate::datum::{Length, Type, Value};
 use crate::expr::{Column, Nested, Slot};
 use crate::function::aggregate::{Aggregate, Partial};
 
-const VERSION: u8 = 3;
+const VERSION: u8 = 4;
 
 /// First byte of a group. That of a row is its version.
 const GROUP: u8 = 0xff;

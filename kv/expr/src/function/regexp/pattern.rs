@@ -11,7 +11,13 @@ use super::dialect::{LINE_END, Subject, translate};
 use crate::error::{Result, error};
 
 /// The number of patterns that a thread keeps, since a statement applies the same ones to each row.
-const KEPT: usize = 4;
+const KEPT: usize = 64;
+
+/// Maximum bytes of an ordinary compiled pattern, and of its cache of states.
+const SMALL_BYTES: usize = 256 << 10;
+
+/// The number of larger patterns among those that are kept.
+const LARGE_KEPT: usize = 4;
 
 /// Maximum bytes of a compiled pattern: enough for `\w{255}` of all letters.
 const BYTES_MAX: usize = 16 << 20;
@@ -33,6 +39,7 @@ pub(super) struct Mode {
 pub(super) struct Pattern {
     source: (String, Mode, Subject),
     regex: Regex,
+    is_large: bool,
 }
 
 /// Whether a pattern turns on the flag `m`.
@@ -57,25 +64,35 @@ impl Pattern {
             if let Some(known) = kept.iter().find(is_same) {
                 return Ok(Rc::clone(known));
             }
-            let regex = RegexBuilder::new(&translate(pattern, subject))
-                .case_insensitive(mode.ignores_case)
-                .multi_line(mode.is_multiline)
-                .dot_matches_new_line(mode.dot_matches_lines)
-                .crlf(!mode.has_unix_lines)
-                .size_limit(BYTES_MAX)
-                .build()
-                .map_err(|reason| {
-                    // The lines before the last show the translation.
-                    let reason = reason.to_string();
-                    let reason =
-                        reason.lines().last().unwrap_or_default().trim_start_matches("error: ");
-                    error!(WrongArguments, "Invalid regular expression: {reason}")
-                })?;
-            let compiled = Rc::new(Pattern { source: (pattern.to_owned(), mode, subject), regex });
+            let compiled = Rc::new(Pattern::compile(pattern, mode, subject)?);
             kept.truncate(KEPT - 1);
             kept.push_front(Rc::clone(&compiled));
+            let mut large = 0;
+            kept.retain(|it| {
+                large += usize::from(it.is_large);
+                !it.is_large || large <= LARGE_KEPT
+            });
             Ok(compiled)
         })
+    }
+
+    fn compile(pattern: &str, mode: Mode, subject: Subject) -> Result<Pattern> {
+        let mut builder = RegexBuilder::new(&translate(pattern, subject));
+        builder
+            .case_insensitive(mode.ignores_case)
+            .multi_line(mode.is_multiline)
+            .dot_matches_new_line(mode.dot_matches_lines)
+            .crlf(!mode.has_unix_lines);
+        let small = builder.clone().size_limit(SMALL_BYTES).dfa_size_limit(SMALL_BYTES).build();
+        let is_large = matches!(small, Err(regex::Error::CompiledTooBig(_)));
+        let built = if is_large { builder.size_limit(BYTES_MAX).build() } else { small };
+        let regex = built.map_err(|reason| {
+            // The lines before the last show the translation.
+            let reason = reason.to_string();
+            let reason = reason.lines().last().unwrap_or_default().trim_start_matches("error: ");
+            error!(WrongArguments, "Invalid regular expression: {reason}")
+        })?;
+        Ok(Pattern { source: (pattern.to_owned(), mode, subject), regex, is_large })
     }
 
     pub(super) fn is_match(&self, text: &str) -> bool {
@@ -111,5 +128,26 @@ impl Pattern {
         }
         groups.iter_mut().flatten().for_each(|it| *it = it.start.min(end)..it.end.min(end));
         Some(groups)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_patterns_of_a_long_case_are_compiled_once() {
+        let mode = Mode {
+            ignores_case: true,
+            is_multiline: false,
+            dot_matches_lines: false,
+            has_unix_lines: false,
+        };
+        let row = || {
+            (0..20)
+                .map(|it| Pattern::for_text(&format!("^a{it}"), mode, "a1").unwrap())
+                .collect::<Vec<_>>()
+        };
+        assert!(row().iter().zip(&row()).all(|(first, second)| Rc::ptr_eq(first, second)));
     }
 }
