@@ -596,13 +596,16 @@ impl View for BitcaskView {
     }
 
     fn walk(&self, walk: Walk, visitor: &mut Visitor<'_>) -> Result<bool> {
-        let Walk { cf, range, direction, may_block } = walk;
+        let Walk { cf, range, direction, may_block, needs_prefixes_only } = walk;
         let (mut cursor, mut ahead) =
             (self.cursor(cf, range, direction), ReadAhead::new(may_block));
         let mut is_whole = true;
         let mut visit = |key: &[u8], seq, location: &Location| -> Result<bool> {
             if visitor.skips(key) {
                 return Ok(true);
+            }
+            if let Some(prefix) = location.prefix.filter(|_| needs_prefixes_only) {
+                return Ok(visitor.visit(key, &prefix));
             }
             if let Some(value) = ahead.value(&self.shared.segments, key, seq, *location) {
                 return Ok(visitor.visit(key, value));

@@ -246,7 +246,7 @@ pub trait View: Debug + Send + Sync + 'static {
     /// # Errors
     /// As [`Engine::get`].
     fn walk(&self, walk: Walk, visitor: &mut Visitor<'_>) -> Result<bool> {
-        let Walk { cf, range, direction, may_block } = walk;
+        let Walk { cf, range, direction, may_block, .. } = walk;
         match may_block {
             true => visitor.visit_all(self.iter(cf, range, direction)).map(|()| true),
             false => Ok(visitor.visit_all(self.iter_nowait(cf, range, direction)).is_ok()),

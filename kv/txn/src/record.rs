@@ -9,6 +9,11 @@ const SHORT_VALUE: u8 = 1;
 /// Bit 1 of the flags: [`Record::has_rollback`].
 const HAS_ROLLBACK: u8 = 2;
 
+/// Bytes of a record before its short value.
+const HEAD_BYTES: usize = 10;
+const _: () =
+    assert!(HEAD_BYTES <= engine::Prefix::BYTES, "garbage collection reads only prefixes");
+
 /// Committed write or rollback at a key. It is stored under its commit timestamp, a rollback under the start
 /// timestamp.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -52,7 +57,7 @@ impl Record {
     #[must_use]
     pub fn encode(&self) -> Bytes {
         let value = self.short_value.as_deref().unwrap_or_default();
-        let mut out = BytesMut::with_capacity(10 + value.len());
+        let mut out = BytesMut::with_capacity(HEAD_BYTES + value.len());
         out.put_u8(match self.kind {
             RecordKind::Put => b'P',
             RecordKind::Delete => b'D',

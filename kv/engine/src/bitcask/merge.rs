@@ -39,7 +39,7 @@ use super::scan::Scanner;
 use super::segment::Segment;
 use super::segment_head::{Listed, Origin, SEGMENT_HEAD, SegmentHead};
 use crate::index::{Horizon, Move};
-use crate::{Cf, Error, Result};
+use crate::{Cf, Error, Prefix, Result};
 use damage::Damaged;
 
 /// Maximum number of versions that are relocated while the write lock is held.
@@ -93,7 +93,12 @@ impl Moved {
         self.run.add(record, to, seq);
         if record.kind == Kind::Put {
             let (to, offset) = (to as u32, record.offset);
-            self.puts.push(MovedPut { to, segment: from.id, offset });
+            self.puts.push(MovedPut {
+                to,
+                segment: from.id,
+                offset,
+                prefix: Prefix::of(record.value),
+            });
         }
     }
 }
@@ -104,6 +109,7 @@ struct MovedPut {
     to: u32,
     segment: NonZeroU32,
     offset: u32,
+    prefix: Prefix,
 }
 
 impl Shared {
@@ -602,7 +608,7 @@ impl Shared {
     /// `next`.
     ///
     /// Only puts move. An item of `moved.run` has its new offset, and `moved.puts` maps that to the
-    /// old location. Pass the `Move`s of one column family at a time to the index writer's
+    /// old location and the `prefix` for the new one. Pass the `Move`s of one column family at a time to the index writer's
     /// `relocate`, which skips versions that are gone, so a later write wins.
     ///
     /// Its callback says whether the moved version is the key's newest. If so, move the record's
@@ -621,7 +627,8 @@ impl Shared {
                     let put = &moved.puts[at.expect("each put that was copied is in the list")];
                     let (segment, offset) = (put.segment, put.offset);
                     let from = Location::new(segment, offset, item.value_len);
-                    let to = Location { segment: output.id, offset: item.offset, ..from };
+                    let prefix = Some(put.prefix);
+                    let to = Location { segment: output.id, offset: item.offset, prefix, ..from };
                     Move { key: moved.run.key(item), seq: item.seq, from, to }
                 })
                 .collect();

@@ -18,13 +18,15 @@ pub struct Walk {
     pub direction: Direction,
     /// Whether it may wait for the disk.
     pub may_block: bool,
+    /// Whether the visitor needs only the [`Prefix`](crate::Prefix) of each value. It may still get more.
+    pub needs_prefixes_only: bool,
 }
 
 impl Walk {
     /// Creates a walk that may wait for the disk.
     #[must_use]
     pub fn new(cf: Cf, range: Range, direction: Direction) -> Walk {
-        Walk { cf, range, direction, may_block: true }
+        Walk { cf, range, direction, may_block: true, needs_prefixes_only: false }
     }
 }
 

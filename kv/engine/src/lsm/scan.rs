@@ -129,7 +129,7 @@ impl Drop for Scan<'_> {
 impl<'a> Scan<'a> {
     /// A walk over a range as it was at `seq`, which a view must have registered.
     pub(super) fn new(shared: &'a Shared, walk: Walk, seq: u64) -> Result<Scan<'a>> {
-        let Walk { cf, range, direction, may_block } = walk;
+        let Walk { cf, range, direction, may_block, .. } = walk;
         let blocks = Blocks { cache: Some(Arc::clone(&shared.cache)), may_wait: may_block };
         Ok(Scan {
             sources: Sources::open(&shared.version.load(), &blocks, cf, &range, direction)?,

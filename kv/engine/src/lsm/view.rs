@@ -55,7 +55,10 @@ impl View for LsmView {
     }
 
     fn iter_nowait(&self, cf: Cf, range: Range, direction: Direction) -> Pairs<'_> {
-        walk(self.scan(Walk { cf, range, direction, may_block: false }), Scan::next_pair)
+        walk(
+            self.scan(Walk { may_block: false, ..Walk::new(cf, range, direction) }),
+            Scan::next_pair,
+        )
     }
 
     fn keys(&self, cf: Cf, range: Range, direction: Direction) -> Entries<'_> {

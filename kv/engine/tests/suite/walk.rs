@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use tinykv_engine::{
-    Batch, Cf, Direction, Durability, Engine, Memory, Next, NoWait, Range, View, Visitor, Walk,
-    bitcask, lsm,
+    Batch, Cf, Direction, Durability, Engine, Memory, Next, NoWait, Prefix, Range, View, Visitor,
+    Walk, bitcask, lsm,
 };
 use wal::{ErrFs, Failure, Fault, FsOp, MemFs};
 
@@ -52,6 +52,37 @@ fn a_walk_visits_the_pairs_that_it_asks_for() {
             let tenth: Vec<_> = all.iter().step_by(10).cloned().collect();
             assert_eq!(walked(&*view, direction, Next::Prefix(3)), tenth);
         }
+    }
+}
+
+#[test]
+fn bitcask_walks_over_prefixes_without_reading_values() {
+    let engines = engines();
+    for (engine, is_merged) in engines.iter().flat_map(|it| [(it, false), (it, true)]) {
+        if is_merged {
+            engine.merge().unwrap();
+        }
+        let (view, mut pairs) = (engine.view().unwrap(), Vec::new());
+        let mut visit = |key: &[u8], value: &[u8]| {
+            pairs.push((key.to_vec(), value.to_vec()));
+            Next::Pair
+        };
+        let mut walk = Walk::new(Cf::Write, Range::all(), Direction::Forward);
+        walk.needs_prefixes_only = true;
+        assert!(view.walk(walk, &mut Visitor::new(&mut visit)).unwrap());
+        let whole = walked(&*view, Direction::Forward, Next::Pair);
+        assert_eq!(pairs.len(), whole.len());
+        for ((key, part), (whole_key, value)) in pairs.iter().zip(&whole) {
+            assert!(
+                key == whole_key && value.starts_with(part) && part.starts_with(&Prefix::of(value))
+            );
+        }
+        let is_cut = pairs.iter().all(|(_, part)| part.len() <= Prefix::BYTES);
+        assert_eq!(
+            is_cut,
+            view.has_keys_in_memory() && engine.stats().disk_bytes > 0,
+            "{is_merged}"
+        );
     }
 }
 

@@ -64,7 +64,9 @@ pub(super) fn collect(
             stop = pass.visit(version, record);
             if matches!(stop, Ok(None)) { Next::Pair } else { Next::Stop }
         };
-        let walk = Walk::new(Cf::Write, range.clone(), Direction::Forward);
+        let mut walk = Walk::new(Cf::Write, range.clone(), Direction::Forward);
+        // A prefix holds all of a record except its short value.
+        walk.needs_prefixes_only = true;
         view.walk(walk, &mut Visitor::new(&mut visit))?;
         match stop? {
             Some(Stop::Seek) => {
