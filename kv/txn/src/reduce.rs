@@ -13,7 +13,7 @@ use proto::txn::{KeyError, Read, ReadPoint, RecordKind, Response, Timestamp};
 use crate::keys::{TIMESTAMP_BYTES, invalid, range_of, user_key};
 use crate::lock::Lock;
 use crate::record::Record;
-use crate::versions::{Run, STEPS_MAX};
+use crate::versions::{Run, STEPS_MAX, deciding};
 use crate::visibility::{Meeting, meet};
 
 /// Maximum number of locks that one response reports.
@@ -147,7 +147,7 @@ impl<'a> Pass<'a> {
         self.walk(range.clone(), direction)?;
         while take(&mut self.seeks) {
             if !self.is_settled {
-                let deciding = self.run.deciding(self.view, self.ts)?;
+                let deciding = deciding(self.view, &self.run.key, self.ts)?;
                 self.pending = deciding.map_or_else(Vec::new, |(_, record)| record.to_vec());
             }
             self.walk(self.run.beyond(&range, direction), direction)?;

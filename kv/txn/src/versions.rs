@@ -44,27 +44,25 @@ impl Run {
         }
     }
 
-    /// Returns the stored pair of the record that decides the key's value at a timestamp.
-    pub(crate) fn deciding(
-        &self,
-        view: &dyn View,
-        ts: Timestamp,
-    ) -> engine::Result<Option<(Bytes, Bytes)>> {
-        let start = [&self.key, &(!ts.0).to_be_bytes()[..]].concat();
-        for pair in
-            view.iter(Cf::Write, Range::new(start, after_versions(&self.key)), Direction::Forward)
-        {
-            let (key, bytes) = pair?;
-            if Record::parse(&bytes).ok_or_else(|| invalid("a record"))?.0.is_visible() {
-                return Ok(Some((key, bytes)));
-            }
-        }
-        Ok(None)
-    }
-
     fn add_version(&mut self, version: &[u8]) -> bool {
         self.add(&version[..version.len().saturating_sub(TIMESTAMP_BYTES)])
     }
+}
+
+/// Returns the stored pair of the record that decides the value of an encoded key at a timestamp.
+pub(crate) fn deciding(
+    view: &dyn View,
+    key: &[u8],
+    ts: Timestamp,
+) -> engine::Result<Option<(Bytes, Bytes)>> {
+    let start = [key, &(!ts.0).to_be_bytes()[..]].concat();
+    for pair in view.iter(Cf::Write, Range::new(start, after_versions(key)), Direction::Forward) {
+        let (key, bytes) = pair?;
+        if Record::parse(&bytes).ok_or_else(|| invalid("a record"))?.0.is_visible() {
+            return Ok(Some((key, bytes)));
+        }
+    }
+    Ok(None)
 }
 
 /// Returns the records of a range. Of a key with many, it returns the first few and then the one that decides at `ts`.
@@ -82,7 +80,7 @@ pub(crate) fn records(
                 pair => return Some(pair),
             }
             pairs = view.iter(Cf::Write, run.beyond(&range, direction), direction);
-            if let Some(pair) = run.deciding(view, ts).transpose() {
+            if let Some(pair) = deciding(view, &run.key, ts).transpose() {
                 return Some(pair);
             }
         }

@@ -8,7 +8,7 @@ use proto::txn::{ReadPoint, RecordKind, Timestamp};
 
 use crate::keys::{after_versions, all_keys, invalid, split_version};
 use crate::record::Record;
-use crate::versions::records;
+use crate::versions::{STEPS_MAX, deciding, record_keys, records};
 
 /// Number of records after which a survey ends in one direction, since writers wait for it. The next one goes on from there.
 const RECORDS_MAX: u64 = 1024;
@@ -135,11 +135,66 @@ struct Key {
     encoded: Bytes,
     /// Its newest put or delete.
     newest: Option<(Timestamp, RecordKind)>,
-    /// Number of records that were read.
+    /// Number of records that were passed.
     records: u64,
 }
 
+impl Key {
+    /// Takes one of its records for the newest put or delete, if it is that so far.
+    fn consider(&mut self, (version, bytes): &(Bytes, Bytes)) -> Result<()> {
+        let (_, ts) = split_version(version)?;
+        let (record, _) = Record::parse(bytes).ok_or_else(|| invalid("a record"))?;
+        if record.is_visible() && self.newest.is_none_or(|(newest, _)| newest < ts) {
+            self.newest = Some((ts, record.kind));
+        }
+        Ok(())
+    }
+}
+
 fn keys<'a>(
+    view: &'a dyn View,
+    span: &Span,
+    direction: Direction,
+) -> Box<dyn Iterator<Item = Result<Key>> + 'a> {
+    match view.has_keys_in_memory() {
+        true => Box::new(indexed_keys(view, span, direction)),
+        false => Box::new(scanned_keys(view, span, direction)),
+    }
+}
+
+/// Reads only the newest record of each key. Every older one would be a read of the disk, for which all writers wait.
+fn indexed_keys<'a>(
+    view: &'a dyn View,
+    span: &Span,
+    direction: Direction,
+) -> impl Iterator<Item = Result<Key>> + use<'a> {
+    let mut versions = record_keys(view, range(span), direction).peekable();
+    std::iter::from_fn(move || {
+        Some(versions.next()?.and_then(|mut newest| {
+            let ((encoded, _), mut records) = (split_version(&newest)?, 1);
+            let is_of_key =
+                |it: &Result<Bytes>| it.as_ref().map_or(true, |it| it.starts_with(&encoded));
+            while let Some(version) = versions.next_if(is_of_key) {
+                (newest, records) = (newest.min(version?), records + 1);
+            }
+            let mut key = Key { encoded, newest: None, records };
+            // Of a key with more records, the newest may not be listed.
+            if records < STEPS_MAX as u64
+                && let Some(bytes) = view.get(Cf::Write, &newest)?
+            {
+                key.consider(&(newest, bytes))?;
+            }
+            if key.newest.is_none()
+                && let Some(pair) = deciding(view, &key.encoded, ReadPoint::LATEST)?
+            {
+                key.consider(&pair)?;
+            }
+            Ok(key)
+        }))
+    })
+}
+
+fn scanned_keys<'a>(
     view: &'a dyn View,
     span: &Span,
     direction: Direction,
@@ -160,15 +215,11 @@ fn keys<'a>(
     })
 }
 
-fn add_record(key: &mut Option<Key>, (version, bytes): &(Bytes, Bytes)) -> Result<()> {
-    let (encoded, ts) = split_version(version)?;
-    let (record, _) = Record::parse(bytes).ok_or_else(|| invalid("a record"))?;
+fn add_record(key: &mut Option<Key>, pair: &(Bytes, Bytes)) -> Result<()> {
+    let (encoded, _) = split_version(&pair.0)?;
     let key = key.get_or_insert(Key { encoded, newest: None, records: 0 });
     key.records += 1;
-    if record.is_visible() && key.newest.is_none_or(|(newest, _)| newest < ts) {
-        key.newest = Some((ts, record.kind));
-    }
-    Ok(())
+    key.consider(pair)
 }
 
 fn first_key(view: &dyn View, cf: Cf, span: &Span, direction: Direction) -> Result<Option<Bytes>> {

@@ -3,7 +3,10 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use engine::{Engine, Memory, View};
+use bytes::Bytes;
+use engine::{
+    Batch, Cf, Direction, Durability, Engine, Entries, Memory, Pairs, Range, Stats, View,
+};
 use proptest::prelude::*;
 use proto::txn::{CommitMode, Read, ReadPoint, Response, Write};
 use txn::{Gaps, GapsMoment};
@@ -11,6 +14,67 @@ use txn::{Gaps, GapsMoment};
 use crate::reduce::Keep;
 use crate::store::{Store, b, commit, delete, prewrite, put, rollback, ts};
 use crate::versions::Counting;
+
+/// An engine in memory, or its view, which counts the records that are read.
+#[derive(Debug)]
+struct Watched<T> {
+    inner: T,
+    has_keys_in_memory: bool,
+    reads: Arc<AtomicUsize>,
+}
+
+impl Engine for Watched<Memory> {
+    fn write(&self, batch: Batch, durability: Durability) -> engine::Result<()> {
+        self.inner.write(batch, durability)
+    }
+
+    fn get(&self, cf: Cf, key: &[u8]) -> engine::Result<Option<Bytes>> {
+        self.inner.get(cf, key)
+    }
+
+    fn view(&self) -> engine::Result<Arc<dyn View>> {
+        let (inner, reads) = (self.inner.view()?, Arc::clone(&self.reads));
+        Ok(Arc::new(Watched { inner, has_keys_in_memory: self.has_keys_in_memory, reads }))
+    }
+
+    fn flush(&self) -> engine::Result<()> {
+        self.inner.flush()
+    }
+
+    fn merge(&self) -> engine::Result<()> {
+        self.inner.merge()
+    }
+
+    fn stats(&self) -> Stats {
+        self.inner.stats()
+    }
+}
+
+impl View for Watched<Arc<dyn View>> {
+    fn get(&self, cf: Cf, key: &[u8]) -> engine::Result<Option<Bytes>> {
+        let value = self.inner.get(cf, key)?;
+        self.reads.fetch_add((cf == Cf::Write && value.is_some()).into(), Ordering::Relaxed);
+        Ok(value)
+    }
+
+    fn iter(&self, cf: Cf, range: Range, direction: Direction) -> Pairs<'_> {
+        Box::new(self.inner.iter(cf, range, direction).inspect(move |_| {
+            self.reads.fetch_add((cf == Cf::Write).into(), Ordering::Relaxed);
+        }))
+    }
+
+    fn keys(&self, cf: Cf, range: Range, direction: Direction) -> Entries<'_> {
+        self.inner.keys(cf, range, direction)
+    }
+
+    fn has_keys_in_memory(&self) -> bool {
+        self.has_keys_in_memory
+    }
+}
+
+fn watched(has_keys_in_memory: bool) -> Arc<Watched<Memory>> {
+    Arc::new(Watched { inner: Memory::new(), has_keys_in_memory, reads: Arc::default() })
+}
 
 /// A store on an engine with gaps, and its last timestamp.
 struct Table {
@@ -139,6 +203,35 @@ fn a_bulk_insert_into_a_gap_is_found_and_leaves_the_rest_of_it() {
     assert!(steps < 2000, "{steps} steps");
 }
 
+#[test]
+fn deletes_read_no_old_versions_where_keys_are_in_memory() {
+    let engine = watched(true);
+    let mut table = Table::on(Gaps::new(Arc::clone(&engine) as Arc<dyn Engine>));
+    for _ in 0..5 {
+        (0..500).for_each(|key| table.write(&name("r", key), Some("row")));
+    }
+    engine.reads.store(0, Ordering::Relaxed);
+    (0..500).for_each(|key| table.write(&name("r", key), None));
+    let reads = engine.reads.load(Ordering::Relaxed);
+    assert!(reads < 700, "{reads} records were read");
+    assert!(table.steps("r", false, table.now) < 600);
+}
+
+#[test]
+fn a_key_with_many_versions_ends_a_gap() {
+    for has_keys_in_memory in [false, true] {
+        let mut table = Table::on(Gaps::with_minimum(watched(has_keys_in_memory), 1));
+        for key in ["r1", "r3"] {
+            (0..40).for_each(|_| table.write(key, None));
+            table.write(key, Some("row"));
+        }
+        table.store.must(rollback(table.now + 1, &["r3"]));
+        table.now += 2;
+        table.write("r2", None);
+        table.steps("r", false, table.now);
+    }
+}
+
 #[derive(Clone, Debug)]
 enum Step {
     Write { key: u64, count: u64, is_put: bool },
@@ -163,8 +256,8 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(48))]
 
     #[test]
-    fn gaps_change_no_scan(steps in prop::collection::vec(step(), 30..60), minimum in 1..6u64) {
-        let mut table = Table::on(Gaps::with_minimum(Arc::new(Memory::new()), minimum));
+    fn gaps_change_no_scan(steps in prop::collection::vec(step(), 30..60), minimum in 1..6u64, has_keys_in_memory: bool) {
+        let mut table = Table::on(Gaps::with_minimum(watched(has_keys_in_memory), minimum));
         let (mut views, mut open, mut safe_point) = (vec![table.view()], Vec::new(), 0);
         for (number, step) in steps.into_iter().enumerate() {
             table.now += 2;
