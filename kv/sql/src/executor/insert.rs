@@ -28,7 +28,9 @@ impl Executor<'_> {
                 let cells = slots.iter().zip(row).chain(others.iter().map(|(slot, it)| (slot, it)));
                 executor.listed_row(insert, cells, number)
             };
-            return self.insert_all(insert, rows, complete, &mut changes).map(|()| changes);
+            self.insert_all(insert, rows, complete, &mut changes)?;
+            let last_id = if changes.affected > 0 { changes.met_id } else { 0 };
+            return Ok(Changes { last_id, ..changes });
         }
         let mut found = self.sorter(None);
         self.for_each(&insert.rows, |executor| found.add(Vec::new(), executor.save(&slots)))?;
@@ -158,6 +160,7 @@ impl Executor<'_> {
             self.prefetch_parents(table, rows.iter().map(|it| (None, it)))?;
             for (row, is_generated) in rows.iter().zip(generated) {
                 changes.rows += 1;
+                changes.met_id = id_of(table, row);
                 if let Some(values) = self.carried.pop_front() {
                     self.restore(&insert.carried, &values);
                 }
@@ -277,9 +280,9 @@ impl Executor<'_> {
                 self.forget_rows_of(table.id);
                 let new = self.assigned(target, &old, changes.rows)?;
                 self.is_single_insert = was_single;
+                changes.met_id = id_of(table, &new);
                 if self.replace(target, &old, &new)? {
                     changes.affected += 2;
-                    changes.last_id = id_of(table, &new);
                 } else if old.values == new.values
                     && insert.defaulted.iter().any(|at| new.values[*at].is_null())
                 {

@@ -27,8 +27,10 @@ pub(crate) struct Changes {
     pub(crate) duplicates: u64,
     /// The first value that `AUTO_INCREMENT` gave to an inserted row.
     pub(crate) generated_id: Option<u64>,
-    /// The value of that column in the last row that was written.
+    /// The id that clients are told if none was generated: that of the last inserted row, or `met_id` after a list of values.
     pub(crate) last_id: u64,
+    /// The id of the last given row, even if that was skipped, or of the row that it has updated.
+    pub(crate) met_id: u64,
 }
 
 impl Executor<'_> {

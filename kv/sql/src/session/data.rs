@@ -102,7 +102,7 @@ impl Session {
             None => run(self, None)?,
         };
         rows.map_or(Ok(()), |rows| rows.send(sink))?;
-        let Changes { rows, affected, unchanged, duplicates, generated_id, last_id } = changes;
+        let Changes { rows, affected, unchanged, duplicates, generated_id, last_id, .. } = changes;
         let info = match data {
             Data::Update { .. } => {
                 format!("Rows matched: {rows}  Changed: {affected}  Warnings: {}", warnings.len())
