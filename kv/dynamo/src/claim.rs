@@ -2,7 +2,8 @@
 //!
 //! Each partition has replicas on distinct stores, in as many racks as there are, and all stores have the
 //! same number of partitions, give or take one. A new ring is made from the old one by as few moves as that
-//! takes: a store that joins gets partitions from the fullest stores, and nothing else moves.
+//! takes: a store that joins gets partitions from the fullest stores, and nothing else moves. Where the two aims conflict, racks
+//! come first: with three replicas, the only store of a third rack gets every partition.
 //!
 //! A plan moves at most one replica of a partition, unless stores leave or the partition lacks replicas. So a majority of
 //! the replicas usually has all data, and reads need not search for it. What remains uneven is moved by the next plan.

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use engine::Range;
-use proto::dynamo::{Message, Role};
+use proto::dynamo::{Message, Ring, Role};
 use proto::peer::StoreId;
 
 use super::Store;
@@ -24,6 +24,8 @@ const ATTEMPTS_MAX: u32 = 8;
 pub(super) struct Fill {
     /// Stores that may have more, each with the place of its next page.
     sources: BTreeMap<StoreId, Source>,
+    /// If all replicas are new, the former ones, until one of them has sent everything. A restart forgets them.
+    former: Vec<StoreId>,
 }
 
 #[derive(Debug, Default)]
@@ -36,41 +38,53 @@ struct Source {
 }
 
 impl Store {
-    pub(super) fn tick_fills(&mut self) {
+    /// Begins the fills of a new ring, in place of those under way.
+    pub(super) fn restart_fills(&mut self, old: &Ring) {
+        let mut earlier = std::mem::take(&mut self.fills);
+        self.begin_fills();
+        for (partition, fill) in &mut self.fills {
+            let replicas = |ring: &Ring| ring.replicas.get(usize::from(*partition)).cloned();
+            let former = match earlier.remove(partition).filter(|it| !it.former.is_empty()) {
+                Some(unfinished) => unfinished.former,
+                None => replicas(old).unwrap_or_default(),
+            };
+            let present = replicas(&self.local.state.ring).unwrap_or_default();
+            if !former.iter().any(|it| present.contains(it)) {
+                fill.former = former;
+            }
+        }
+    }
+
+    fn begin_fills(&mut self) {
         let count = self.partitions().map_or(0, |it| it.count);
         for partition in 0..count {
             let is_missing = self.owns(partition) && !self.local.complete.contains(&partition);
             if is_missing && !self.fills.contains_key(&partition) {
                 let others = self.local.state.members.keys().filter(|it| **it != self.id());
                 let sources = others.map(|store| (*store, Source::default())).collect();
-                self.fills.insert(partition, Fill { sources });
+                self.fills.insert(partition, Fill { sources, former: Vec::new() });
             }
         }
+    }
+
+    pub(super) fn tick_fills(&mut self) {
+        self.begin_fills();
         let silent = self.sources_asked_beyond(ATTEMPTS_MAX);
         let mut fills = std::mem::take(&mut self.fills);
-        for (partition, fill) in &mut fills {
-            let answers = |store: &StoreId| self.is_alive(*store) && !silent.contains(store);
-            fill.sources.retain(|store, _| answers(store) || self.is_awaited(*store, *partition));
+        let answers = |store: &StoreId| self.is_alive(*store) && !silent.contains(store);
+        let members = &self.local.state.members;
+        for (partition, Fill { sources, former }) in &mut fills {
+            former.retain(|store| members.get(store).is_some_and(|it| it.role != Role::Removed));
+            if former.iter().any(|store| !sources.contains_key(store)) {
+                former.clear();
+            }
+            // Any other store that does not answer hands off its data when it returns.
+            let replicas = self.replicas(*partition);
+            sources.retain(|it, _| answers(it) || replicas.contains(it) || former.contains(it));
         }
         self.fills = fills;
         self.request_pages();
         self.end_fills();
-    }
-
-    /// Whether a fill waits for a store that does not answer: a replica, or one that may have the only copy. Others hand off
-    /// their data when they return.
-    fn is_awaited(&self, store: StoreId, partition: u16) -> bool {
-        let (replicas, members) = (self.replicas(partition), &self.local.state.members);
-        let role = |store: &StoreId| members.get(store).map_or(Role::Removed, |it| it.role);
-        let departs = |role: Role| matches!(role, Role::Leaving | Role::ReplacedBy(_));
-        // A plan moves one replica of a partition, and those of the stores that depart.
-        let departing = members.values().filter(|it| departs(it.role)).count();
-        let may_all_be_new = match role(&store) {
-            Role::Removed => false,
-            role if departs(role) => departing >= replicas.len(),
-            _ => replicas.len() == 1,
-        };
-        may_all_be_new || replicas.contains(&store)
     }
 
     /// Returns the stores that were asked for one page more often than `attempts`, and have not sent it.
@@ -147,8 +161,8 @@ impl Store {
     /// Ignore it unless `from` is a source of that partition's fill and `after` is the position
     /// that it was asked for: pages can be late or duplicated. Otherwise `merge_all` the objects.
     ///
-    /// Move the source on to `next`, with `asked_at` at 0 so that the next tick asks for that page,
-    /// or remove the source if this page was its last.
+    /// Move the source on to `next`, with the rest as in `Source::default` so that the next tick
+    /// asks for that page, or remove the source if this page was its last.
     pub(super) fn receive_page(
         &mut self,
         from: StoreId,

@@ -201,7 +201,7 @@ impl Store {
             let owns = |it: &u16| replicas[usize::from(*it)].contains(&id);
             // Data that this store hands off may be old by the time it gets the partition back.
             self.local.complete.retain(owns);
-            self.fills.clear();
+            self.restart_fills(&old.ring);
         }
         let roles = |state: &State| -> Vec<(StoreId, u64, Role)> {
             state.members.iter().map(|(id, it)| (*id, it.role_version, it.role)).collect()

@@ -53,7 +53,7 @@ impl Object {
             !actors.contains(&dot.actor) || derived.iter().any(|it| (&it.0, &it.1) == (dot, entry))
         });
         for (dot, entry) in derived {
-            if entry.item != counter(field, 0) && !self.entries.contains_key(&dot) {
+            if !self.entries.contains_key(&dot) {
                 self.add_derived(event, dot, entry);
             }
         }
@@ -84,11 +84,16 @@ impl Object {
     /// Adds an entry under a derived dot, or under one of this store if that dot is spent or the vector is full.
     fn add_derived(&mut self, event: &Event<'_>, dot: Dot, entry: Entry) {
         let is_known = self.seen.contains(Dot { counter: 1, ..dot });
-        if self.seen.contains(dot) || !is_known && self.seen.len() >= ACTORS_MAX {
-            return self.add(event, entry.item);
+        let is_free = !self.seen.contains(dot) && (is_known || self.seen.len() < ACTORS_MAX);
+        // A zero needs no entry, but its dot supersedes what another store has derived from an earlier one.
+        if is_free {
+            self.seen.include(dot);
         }
-        self.seen.include(dot);
-        self.entries.insert(dot, entry);
+        match entry.item {
+            Item::Counter { sum: 0, .. } => {}
+            _ if is_free => drop(self.entries.insert(dot, entry)),
+            item => self.add(event, item),
+        }
     }
 }
 

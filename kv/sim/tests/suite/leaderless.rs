@@ -185,11 +185,11 @@ fn a_value_that_hides_a_counter_is_incremented_at_several_stores_at_once() {
     };
     let add = |by| Update::Increment { field: None, by };
     let mut object = Object::default();
-    for time in [10, 20, 30] {
+    for (time, second) in [(10, -100), (20, 30), (30, 30), (40, -100)] {
         // Store 2 adds twice without knowing of the value, and store 1 learns only of the first addition.
         let set = stepped(&object, Update::Put("5".into()), (1, time + 2));
         let early = stepped(&object, add(100), (2, time));
-        let late = stepped(&early, add(30), (2, time + 1));
+        let late = stepped(&early, add(second), (2, time + 1));
         let first = stepped(&joined(set.clone(), &early), add(1), (1, time + 3));
         let third = stepped(&joined(set, &late), add(1), (3, time + 3));
         object = joined(joined(first, &third), &late);
@@ -243,6 +243,24 @@ fn a_fill_waits_for_a_dead_store_with_the_only_copy() {
 }
 
 #[test]
+fn dead_stores_that_were_replaced_one_by_one_delay_no_fill() {
+    let mut world = World::new(1, 3);
+    write_all(&mut world, 40);
+    for (dead, new) in [(3, 4), (2, 5), (4, 6)] {
+        world.crash(dead, None);
+        world.join(new);
+        world.until("it is known", |world| world.store(1).state().members.len() as u64 == new);
+        world.with_store(1, |it| it.replace_store(StoreId(dead), StoreId(new))).unwrap();
+        let plan = world.store(1).plan().unwrap();
+        world.with_store(1, |it| it.commit(plan)).unwrap();
+        let version = world.store(1).state().ring.version;
+        world.until("it has the ring", |world| world.store(new).state().ring.version == version);
+        world.until("it has the data", |world| world.store(new).status().incomplete == 0);
+        assert!(keys(40).all(|key| world.holders(&key).contains(&new)));
+    }
+}
+
+#[test]
 fn one_broken_link_stalls_only_the_fills_that_need_it() {
     let mut world = World::with(1, 6, |options| options.partitions = 64);
     write_all(&mut world, 40);
@@ -250,8 +268,8 @@ fn one_broken_link_stalls_only_the_fills_that_need_it() {
     world.lose_disk(2);
     let has_both = |it: &&Vec<StoreId>| it.contains(&StoreId(2)) && it.contains(&StoreId(3));
     let shared = world.store(1).state().ring.replicas.iter().filter(has_both).count();
-    world.until("it fills", |world| world.store(2).status().incomplete as usize > shared);
-    world.until("it is done", |world| world.store(2).status().incomplete as usize == shared);
+    world.until("it fills", |world| world.store(2).status().incomplete > shared);
+    world.until("it is done", |world| world.store(2).status().incomplete == shared);
 }
 
 fn claim_of(racks: impl Iterator<Item = String>) -> Claim {
