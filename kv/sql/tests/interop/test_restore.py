@@ -53,6 +53,14 @@ class Restore(unittest.TestCase):
         query(self.sql, "CREATE TABLE fresh (id INT PRIMARY KEY)")
         self.assertEqual(query(self.sql, "SELECT COUNT(*) FROM log UNION ALL SELECT COUNT(*) FROM fresh"), [(3,), (0,)])
 
+    def test_a_whole_backup_replaces_a_catalog_that_was_never_used(self):
+        query(self.sql, "DROP TABLE log")
+        self.succeeds(self.old, "backup")
+        new, _ = self.start()
+        self.succeeds(new, "restore", "--overwrite")
+        with new.add_server().connect() as sql:
+            self.assertEqual(query(sql, "SELECT * FROM item"), [(1, "old")])
+
     def test_a_database_moves_to_a_cluster_that_has_its_own_tables(self):
         new, sql = self.start()
         query(sql, "CREATE TABLE own (n INT)")

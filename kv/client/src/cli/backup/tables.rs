@@ -82,10 +82,10 @@ pub(super) fn would_mix(backup: Records<'_>, target: Records<'_>) -> backup::Res
 
 /// Whether a key is of a kind that a SQL server creates at its first start.
 fn is_setup(key: &Key) -> bool {
-    let is_database = |name: &[u8]| name.starts_with(b"database/");
+    let is_initial = |name: &[u8]| name.starts_with(b"database/") || name == b"lessee";
     is_version(key)
         || is_account(key)
-        || key.bytes.strip_prefix(OBJECTS.as_bytes()).is_some_and(is_database)
+        || key.bytes.strip_prefix(OBJECTS.as_bytes()).is_some_and(is_initial)
 }
 
 /// The objects of a database, or one of its tables, from a backup.
