@@ -64,20 +64,20 @@ pub(super) fn would_mix(backup: Records<'_>, target: Records<'_>) -> backup::Res
     let only_sql = |record: &backup::Result<(Key, Value)>| {
         record.as_ref().map_or(true, |(key, _)| is_content(key))
     };
-    let (mut has_sql, mut differs, mut differs_in_setup, mut is_unused) =
+    let (mut has_sql, mut differs, mut differs_beyond_setup, mut is_unused) =
         (false, false, false, false);
     for aligned in
         backup::align(Box::new(backup.filter(only_sql)), Box::new(target.filter(only_sql)))
     {
         let (key, (ours, theirs)) = aligned?;
         has_sql |= ours.is_some();
-        if theirs.is_some() && theirs != ours {
-            *(if is_setup(&key) { &mut differs_in_setup } else { &mut differs }) = true;
-        }
+        let is_foreign = theirs.is_some() && theirs != ours;
+        differs |= is_foreign;
+        differs_beyond_setup |= is_foreign && !is_setup(&key);
         // An interrupted restore leaves this version too.
         is_unused |= key.bytes == VERSION && theirs == Some(Value::Plain("1".into()));
     }
-    Ok(has_sql && (differs || differs_in_setup && !is_unused))
+    Ok(has_sql && if is_unused { differs_beyond_setup } else { differs })
 }
 
 /// Whether a key is of a kind that a SQL server creates at its first start.

@@ -166,10 +166,7 @@ impl Export {
         let (client, name) =
             (global.connect().await?, if self.db == 0 { &self.cf } else { cf.name() });
         // The store refuses an unknown name.
-        let (raw, cf) = (
-            client.raw().with_cf(name),
-            Cf::ALL.into_iter().find(|it| it.name() == name).unwrap_or(cf),
-        );
+        let (raw, cf) = (client.raw().with_cf(name), Cf::from_name(name).unwrap_or(cf));
         let mut scan = Scan::prefix(prefix);
         scan.start = scan.start.max(position.next_key.clone().into());
         Ok(Remaining {
