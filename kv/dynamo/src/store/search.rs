@@ -1,7 +1,7 @@
-//! Reads whose replicas are too new to be believed.
+//! Reads whose replicas are still being filled.
 //!
 //! A plan may replace several replicas of a partition. Until they are filled, a key may be only on the stores that had it
-//! before, and no store records which those were. So such a read asks all other stores, and then its replicas again: an
+//! before, which the ring does not record. So such a read asks all other stores, and then its replicas again: an
 //! object that was handed off in between has reached them by then.
 
 use std::collections::BTreeSet;

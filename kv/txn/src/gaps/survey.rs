@@ -140,7 +140,7 @@ struct Key {
 }
 
 impl Key {
-    /// Takes one of its records for the newest put or delete, if it is that so far.
+    /// Updates `newest` if this record is a newer put or delete.
     fn consider(&mut self, (version, bytes): &(Bytes, Bytes)) -> Result<()> {
         let (_, ts) = split_version(version)?;
         let (record, _) = Record::parse(bytes).ok_or_else(|| invalid("a record"))?;

@@ -38,7 +38,7 @@ impl<R> Router<R> {
         mark!("an atomic chunk has keys in several regions");
         let (bytes, limit) = (element_bytes(&chunk), self.entry_bytes_max as u64);
         if bytes > limit {
-            // Its decision would not fit either, and to hold so many keys would stall their regions.
+            // The commit entry would exceed the limit too. Refuse now, before the holds block these regions.
             let error = RegionError::RaftEntryTooLarge { bytes, limit };
             return self.finish(job.origin, Err(RequestError::Refused(error.to_string())));
         }
