@@ -30,6 +30,10 @@ pub(crate) use incoming::{ChunkVerdict, Incoming};
 pub(crate) use outgoing::{Outgoing, TickResult};
 pub(crate) use pairs::{Pair, take_pair};
 
+/// Maximum bytes of the chunks that are sent before the receiver has answered. It refuses most snapshots while many stores
+/// offer one.
+const OFFER_CHUNK_BYTES: usize = 16 << 10;
+
 /// View of a region, the source of a snapshot.
 #[derive(Debug)]
 pub struct Source {
@@ -72,12 +76,17 @@ pub(crate) struct Cursor {
     number: u32,
     crc: u32,
     chunk_bytes: usize,
+    /// Number of the first chunk after the offer, and the value of `chunk_bytes` from then on.
+    full_size: (u32, usize),
 }
 
 impl ChunkTask {
     /// Reads the chunk.
     #[must_use]
     pub fn run(mut self) -> ChunkRead {
+        if self.cursor.number == self.cursor.full_size.0 {
+            self.cursor.chunk_bytes = self.cursor.full_size.1;
+        }
         let chunk = self.cursor.read();
         let ChunkTask { region, to, attempt, cursor } = self;
         ChunkRead { region, to, attempt, cursor, chunk }
@@ -86,7 +95,23 @@ impl ChunkTask {
 
 impl Cursor {
     pub(crate) fn new(source: Arc<Source>, chunk_bytes: usize) -> Cursor {
-        Cursor { source, place: 0, start: None, cut: None, number: 0, crc: 0, chunk_bytes }
+        Cursor::with_offer(source, chunk_bytes, 0)
+    }
+
+    /// Creates a cursor whose first `small` chunks have at most [`OFFER_CHUNK_BYTES`].
+    fn with_offer(source: Arc<Source>, chunk_bytes: usize, small: usize) -> Cursor {
+        let full_size = (u32::try_from(small).unwrap_or(u32::MAX), chunk_bytes);
+        let chunk_bytes = if small == 0 { chunk_bytes } else { chunk_bytes.min(OFFER_CHUNK_BYTES) };
+        Cursor {
+            source,
+            place: 0,
+            start: None,
+            cut: None,
+            number: 0,
+            crc: 0,
+            chunk_bytes,
+            full_size,
+        }
     }
 
     /// Reads the next chunk, of about `chunk_bytes`, from the source's view.

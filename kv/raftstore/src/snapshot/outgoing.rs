@@ -58,7 +58,7 @@ impl Outgoing {
             snapshot: source.meta.snapshot,
             attempt,
             message,
-            cursor: Some(Cursor::new(Arc::clone(source), chunk_bytes)),
+            cursor: Some(Cursor::with_offer(Arc::clone(source), chunk_bytes, window)),
             unacked: VecDeque::new(),
             next: 0,
             window,

@@ -1,17 +1,18 @@
 //! The sending of snapshots, for which regions take turns: [`Turns`].
 //!
 //! A store that returns after a long outage may need a snapshot of every region. Only `snapshots_max` regions have a view
-//! at a time. The others wait in order and hibernate, unless a request needs that store for a majority.
+//! at a time. The others wait in order and hibernate, unless a request needs that store for a majority. A store whose link
+//! is down gets no turns: its regions wake and queue again when it returns.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::mem::{replace, take};
 
 use mark::mark;
-use proto::peer::RegionId;
+use proto::peer::{RegionId, StoreId};
 use raft::{Message, NodeId};
 
 use super::Store;
-use crate::links::Links;
+use crate::links::{LinkState, Links};
 use crate::machine::StateMachine;
 use crate::peer::Peer;
 use crate::snapshot::Outgoing;
@@ -39,7 +40,8 @@ impl<M: StateMachine> Store<M> {
         let to = message.to;
         let others = self.turns.holders.iter().filter_map(|id| self.peers.get(id));
         let sending: usize = others.map(|peer| peer.outgoing.len()).sum();
-        let is_free = sending + peer.outgoing.len() < self.config.snapshots_max;
+        let is_free = sending + peer.outgoing.len() < self.config.snapshots_max
+            && !peer.region.peer(to).is_some_and(|it| is_down(&self.links, it.store));
         let Some((source, _)) = peer.source.as_ref().filter(|_| is_free) else {
             return peer.node.report_snapshot(to, false);
         };
@@ -55,6 +57,9 @@ impl<M: StateMachine> Store<M> {
     /// Asks the applier for a view from which the region's snapshots are read, unless it has been asked already. A region
     /// that gets no turn joins the queue instead.
     pub(super) fn take_view(&mut self, peer: &mut Peer<M::Local>) {
+        if peer.lacks_receiver(&self.links) {
+            return;
+        }
         let (region, turns) = (peer.region.id, &mut self.turns);
         let is_taken = turns.holders.len() >= self.config.snapshots_max || turns.is_awaited();
         if is_taken && !turns.holders.contains(&region) {
@@ -85,7 +90,10 @@ impl<M: StateMachine> Store<M> {
                 self.turns.urgent.pop_first().or_else(|| self.turns.waiting.pop_front())
         {
             let Some(peer) = self.peers.get_mut(&id) else { continue };
-            if take(&mut peer.awaits_turn) && peer.node.is_leader() {
+            if take(&mut peer.awaits_turn)
+                && peer.node.is_leader()
+                && !peer.lacks_receiver(&self.links)
+            {
                 self.turns.holders.insert(id);
                 self.wake(id);
                 self.with_peer(id, Store::take_view);
@@ -109,8 +117,21 @@ impl<L> Peer<L> {
         self.proposals.len() + self.reads.len() > 0 && !self.is_quorum(helps)
     }
 
+    /// Whether only followers whose link is down could be waiting for a snapshot.
+    fn lacks_receiver(&self, links: &Links) -> bool {
+        let mut followers = self.region.peers.iter().filter(|it| it.id != self.me.id);
+        self.repairing.is_empty()
+            && self.node.storage().damaged().is_empty()
+            && followers.clone().any(|it| is_down(links, it.store))
+            && followers.all(|it| is_down(links, it.store) || !self.needs_snapshot(it.id))
+    }
+
     fn needs_snapshot(&self, follower: NodeId) -> bool {
         let truncated = self.node.storage().truncated.index;
         self.node.progress().iter().any(|it| it.id == follower && it.next <= truncated)
     }
+}
+
+fn is_down(links: &Links, store: StoreId) -> bool {
+    links.state(store) == LinkState::Down
 }

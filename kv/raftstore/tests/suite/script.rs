@@ -1,6 +1,6 @@
 //! Steps that the scripts share. Store 1 leads, and store 3 is the one that lags.
 
-use peerproto::peer::{Peer, PeerBody, PeerMessage, RegionId};
+use peerproto::peer::{Peer, PeerBody, PeerMessage, RegionId, StoreId};
 use raft::{Body, NodeId};
 use raftstore_testkit::{Net, REGION};
 use tinykv_raftstore::{NewRegion, PeerChange, Split};
@@ -10,7 +10,10 @@ pub(crate) const RIGHT: RegionId = RegionId(2);
 
 pub(crate) fn linked() -> Net {
     let mut net = Net::new(3, |_| {});
-    net.hosts.values_mut().for_each(|host| host.store.open_links(1));
+    for host in net.hosts.values_mut() {
+        host.store.open_links(1);
+        (1..=3).for_each(|store| host.store.connected(StoreId(store), false));
+    }
     net
 }
 
