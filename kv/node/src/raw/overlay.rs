@@ -8,7 +8,8 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use engine::{
-    Batch, Cf, Direction, Engine, Entries, KeyOrder, Pairs, Peek, Range, Sizes, View, Write,
+    Batch, Cf, Direction, Engine, Entries, KeyOrder, Next, Pairs, Peek, Range, Sizes, View,
+    Visitor, Walk, Write,
 };
 use smallvec::SmallVec;
 
@@ -268,6 +269,29 @@ impl View for Overlaid {
         let size = |key: &Bytes, value: &Bytes| (key.clone(), value.len() as u64);
         Some(self.merge((cf, &range, direction), below, |(key, _)| key, size))
             .filter(|_| is_indexed)
+    }
+
+    /// Passes the walk on, so that the engine reads no more than the visitor needs.
+    fn walk(&self, walk: Walk, visitor: &mut Visitor<'_>) -> engine::Result<bool> {
+        let (index, cf, direction) = (&*self.index, walk.cf, walk.direction);
+        let keys = (&walk.range.start[..], walk.range.end.as_deref());
+        let mut own = index.alive(&index.copies, cf, keys, direction).peekable();
+        let mut pass = |key: &[u8], value: &[u8]| visitor.skips(key) || visitor.visit(key, value);
+        let mut merge = |key: &[u8], value: &[u8]| {
+            let is_first = |(own, _): &(&Bytes, &Bytes)| match direction {
+                Direction::Forward => own[..] <= *key,
+                Direction::Backward => own[..] >= *key,
+            };
+            let goes_on = std::iter::from_fn(|| own.next_if(is_first)).all(|it| pass(it.0, it.1))
+                && (index.get(&index.copies, cf, key).is_some() || pass(key, value));
+            if goes_on { Next::Pair } else { Next::Stop }
+        };
+        let mut merged = Visitor::new(&mut merge);
+        let is_whole = self.below.walk(walk, &mut merged)?;
+        if is_whole && !merged.has_stopped() {
+            _ = own.all(|(key, value)| pass(key, value));
+        }
+        Ok(is_whole)
     }
 }
 

@@ -50,6 +50,32 @@ fn a_pop_begins_behind_the_keys_that_earlier_ones_have_removed() {
     assert_eq!(first, Some((vec![7].into(), "again".into())));
 }
 
+fn walked(view: &dyn View, walk: Walk, next: Next) -> Vec<(Vec<u8>, Vec<u8>)> {
+    let mut pairs = Vec::new();
+    let mut visit = |key: &[u8], value: &[u8]| {
+        pairs.push((key.to_vec(), value.to_vec()));
+        next
+    };
+    assert!(view.walk(walk, &mut Visitor::new(&mut visit)).unwrap());
+    pairs
+}
+
+/// A follower executes the steps of a garbage collection in one batch.
+#[test]
+fn a_walk_over_prefixes_reads_no_stored_values() {
+    let fs = Arc::new(wal::MemFs::new());
+    let below = engine::bitcask::open(fs, "/data", Default::default()).unwrap();
+    let mut stored = Batch::new();
+    (0..3_u8).for_each(|key| _ = stored.put(Cf::Write, vec![key], vec![key; 100]));
+    below.write(stored, Durability::Never).unwrap();
+    let mut overlay = Overlay::new(&below);
+    overlay.batch.delete(Cf::Write, vec![1]);
+    let mut walk = Walk::new(Cf::Write, Range::all(), Direction::Forward);
+    walk.needs_prefixes_only = true;
+    let pairs = walked(&*overlay.view().unwrap(), walk, Next::Pair);
+    assert_eq!(pairs, [(vec![0], vec![0; 10]), (vec![2], vec![2; 10])]);
+}
+
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(40))]
 
@@ -79,6 +105,11 @@ proptest! {
                 let first = overlay.first(Cf::Default, keys, direction).unwrap();
                 prop_assert_eq!(first.as_ref(), expected.first());
                 prop_assert_eq!(overlay.with_view(pairs).unwrap(), expected);
+                let walk = Walk::new(Cf::Default, Range::new(start.clone(), end.clone()), direction);
+                for next in [Next::Pair, Next::Prefix(71), Next::Stop] {
+                    let walked = |view: &dyn View| walked(view, walk.clone(), next);
+                    prop_assert_eq!(overlay.with_view(walked).unwrap(), walked(&*view));
+                }
             }
         }
     }
