@@ -28,6 +28,7 @@ mod parking;
 mod places;
 mod questions;
 mod reads;
+mod refusals;
 mod remote;
 mod route;
 mod steps;
@@ -209,11 +210,12 @@ impl<R> Router<R> {
         }
         self.groups.take_overdue(now).into_iter().for_each(|members| self.begin_group(members));
         self.backlog.tick();
+        self.topology.tick(regions, now);
         self.expire_questions();
         self.send_unsent();
-        self.topology.forget_caught_up(regions);
-        let keys = self.topology.keys_to_locate(regions, &self.parking, now);
-        self.locate(&keys);
+        for keys in self.topology.keys_to_locate(regions, &self.parking) {
+            self.locate(&keys);
+        }
         self.parking.regions().for_each(|region| regions.doubt_leader(region));
         self.unpark_all();
     }

@@ -56,6 +56,10 @@ impl Stores {
         self.known.entry(store).or_default().has_announced = has_announced;
     }
 
+    pub(super) fn has_announced(&self, store: StoreId) -> bool {
+        self.known.get(&store).is_some_and(|known| known.has_announced)
+    }
+
     /// Whether all connected stores have announced the messages that release d10279d lacks.
     pub(super) fn have_announced(&self) -> bool {
         self.known.values().all(|known| known.has_announced || !known.is_connected)

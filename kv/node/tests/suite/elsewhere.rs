@@ -216,6 +216,62 @@ fn it_forgets_a_leader_that_it_cannot_reach() {
 }
 
 #[test]
+fn it_reaches_a_leader_through_a_store_that_does() {
+    let mut store = Store::open(0);
+    store.report(Report::Disconnected(StoreId(2)));
+    store.asks("write", put());
+    store.hears(1, located(Some(2)));
+    assert!(matches!(store.forwarded(), (1, _, StoreMessage::Forward { relay: true, .. })));
+    store.report(Report::Connected { store: StoreId(2), native: None, peer: String::new() });
+    store.asks("write", put());
+    assert!(matches!(store.forwarded(), (2, _, StoreMessage::Forward { relay: false, .. })));
+}
+
+/// The leader's machine has frozen, so its connection still stands.
+#[test]
+fn it_sends_nothing_to_a_leader_whose_heartbeats_have_stopped() {
+    let mut store = Store::open(0);
+    store.node.announced(StoreId(2), true);
+    store.hears(1, located(Some(2)));
+    store.asks("read", get());
+    assert_eq!(store.forwarded().0, 2);
+    (0..10).for_each(|_| store.tick());
+    store.asks("write", put());
+    assert!(store.messages.iter().all(|it| matches!(it.1, StoreMessage::Locate { .. })));
+    store.hears(1, located(Some(1)));
+    assert_eq!([store.forwarded().0, store.forwarded().0], [1, 1]);
+}
+
+#[test]
+fn regions_without_a_leader_keep_no_other_from_being_found() {
+    let mut store = Store::open(0);
+    let name = |id: u64| format!("{id:03}");
+    for id in 1..=600 {
+        let (region, _) = between(id, (&name(id), &name(id + 1)), 1);
+        store.hears(1, StoreMessage::Located { regions: vec![(region, None)] });
+        store.asks("read", Read::Get { cf: Cf::Default, key: name(id).into() });
+    }
+    store.messages.clear();
+    (0..3).for_each(|_| store.tick());
+    let asked = store.messages.iter().filter_map(|(_, message)| match message {
+        StoreMessage::Locate { keys } => Some(keys),
+        _ => None,
+    });
+    assert_eq!(asked.flatten().collect::<std::collections::BTreeSet<_>>().len(), 600);
+}
+
+#[test]
+fn a_read_whose_answer_is_too_large_has_no_unknown_outcome() {
+    let mut store = Store::open(0);
+    store.hears(1, located(Some(1)));
+    store.asks("read", get());
+    let (_, id, _) = store.forwarded();
+    let outcomes = vec![Err(RequestError::Undetermined("too large".to_owned()))];
+    store.hears(1, StoreMessage::Forwarded { id, outcomes });
+    assert_eq!(store.answers, [("read", Err(RequestError::Refused("too large".to_owned())))]);
+}
+
+#[test]
 fn a_write_is_made_again_only_if_it_was_not_sent() {
     let mut store = Store::open(0);
     store.hears(1, located(Some(2)));

@@ -3,10 +3,10 @@
 use proto::peer::{Peer, PeerBody, RegionId, StoreId};
 use proto::store::StoreMessage;
 use raft::ReadMode;
-use raftstore::PeerChange;
+use raftstore::{NewRegion, PeerChange, Split};
 use tinykv_node::{Report, Request};
 
-use crate::cluster::{CHECK_TICKS, Cluster, DEADLINE_TICKS, STORES, WAL_CACHE_BYTES};
+use crate::cluster::{CHECK_TICKS, Cluster, DEADLINE_TICKS, STORES, WAL_CACHE_BYTES, key};
 use crate::hibernation::{found, get, put};
 
 const REGIONS: u64 = 6;
@@ -191,6 +191,32 @@ fn a_follower_that_misses_its_removal_soon_gives_its_copy_up() {
     let is_gone = |cluster: &Cluster| cluster.raft(removed).region(RegionId(2)).is_none();
     let ticks = cluster.until("the removed peer is destroyed", is_gone);
     assert!(ticks <= 30, "it took {ticks} ticks");
+    assert_eq!(cluster.node(removed).status().unwrap().unready, None);
+}
+
+#[test]
+fn a_store_that_has_missed_a_split_serves_both_parts_while_it_waits_for_its_snapshots() {
+    let regions = 200;
+    let mut cluster = Cluster::open(regions, ReadMode::Quorum, None);
+    cluster.link(&STORES);
+    cluster.silent.insert(3);
+    cluster.until("others lead", |it| (1..=regions).all(|id| is_led_without(it, id, 3)));
+    let (leader, parent, new) = (cluster.leader(regions), RegionId(regions), RegionId(900));
+    let start = tinykv_node::format::encode_key(key(regions + 1).as_bytes());
+    let parts = vec![NewRegion { id: new, start, peers: STORES.map(raft::NodeId).to_vec() }];
+    let epoch = cluster.raft(leader).region(parent).unwrap().epoch;
+    cluster.raft_mut(leader).split(u64::MAX, parent, &Split { epoch, parts }, 100);
+    cluster.ticks(5);
+    cluster.raft_mut(leader).transfer_leader(new, raft::NodeId(3 - leader)).unwrap();
+    cut_logs_and_return(&mut cluster, regions);
+    let calls = [cluster.ask(3, get(regions)), cluster.ask(3, put(regions + 1, "newer"))];
+    let ticks =
+        cluster.until("it answers", |it| calls.iter().all(|call| it.answers.contains_key(call)));
+    assert!(ticks <= 5, "after {ticks} ticks");
+    assert_eq!(cluster.raft(3).region(parent).unwrap().epoch, epoch, "it still waits");
+    assert_eq!(cluster.answers[&calls[0]], found("new"));
+    let call = cluster.ask(3, get(regions + 1));
+    assert_eq!(cluster.answers.get(&call), Some(&found("newer")));
 }
 
 /// Returns a cluster whose third store has just begun to get the snapshots that it needs for all regions.
@@ -199,6 +225,12 @@ fn catching_up(regions: u64) -> Cluster {
     cluster.link(&STORES);
     cluster.silent.insert(3);
     cluster.until("others lead", |it| (1..=regions).all(|id| is_led_without(it, id, 3)));
+    cut_logs_and_return(&mut cluster, regions);
+    cluster
+}
+
+/// Writes to all regions, truncates their logs, and lets the third store return.
+fn cut_logs_and_return(cluster: &mut Cluster, regions: u64) {
     (1..=regions).for_each(|id| _ = cluster.ask(1, put(id, "new")));
     cluster.ticks(5);
     let all: Vec<_> = (1..=regions).map(|id| (wal::GroupId(id), 0)).collect();
@@ -206,7 +238,6 @@ fn catching_up(regions: u64) -> Cluster {
     cluster.ticks(15);
     cluster.silent.clear();
     cluster.until("they begin", |it| it.raft(3).metrics().snapshots_installed > 0);
-    cluster
 }
 
 #[test]
@@ -248,6 +279,18 @@ fn regions_hibernate_while_they_wait_to_send_a_snapshot() {
     assert!(cluster.answers[&call].is_ok() && ticks <= 4, "after {ticks} ticks");
     cluster.starved.clear();
     cluster.node(1).announced(StoreId(2), true);
+    cluster.until("all arrive", |it| it.raft(3).metrics().snapshots_installed >= regions);
+}
+
+#[test]
+fn a_store_that_is_lost_again_gets_no_turns() {
+    let regions = 120;
+    let mut cluster = catching_up(regions);
+    cluster.silent.insert(3);
+    cluster.ticks(600);
+    let given_up: u64 = [1, 2].map(|it| cluster.raft(it).metrics().snapshots_given_up).iter().sum();
+    assert!(given_up <= 32, "{given_up} transfers have begun in vain");
+    cluster.silent.clear();
     cluster.until("all arrive", |it| it.raft(3).metrics().snapshots_installed >= regions);
 }
 

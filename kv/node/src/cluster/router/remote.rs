@@ -180,7 +180,7 @@ impl<R> Router<R> {
             let error = RegionError::RaftEntryTooLarge { bytes, limit };
             return self.finish(job.origin, Err(RequestError::Refused(error.to_string())));
         }
-        let is_relayed = self.topology.relay(region) == Some(to);
+        let is_relayed = self.topology.is_relayed(region, to, job.via);
         let version = known.map_or(0, |it| it.epoch.version);
         let forwarded = Forwarded { job, region, version, to, is_relayed, behind };
         self.out.messages.push((to, self.questions.forward(forwarded, operation, self.now)));
@@ -268,6 +268,12 @@ impl<R> Router<R> {
                 let page = progress.take_page(*has_more);
                 self.finish(job.origin, page);
             }
+            // The leader says so when the answer is too large. A read has had no effect.
+            (Err(RequestError::Undetermined(reason)), Work::Commands { chunk, .. })
+                if chunk.is_read() =>
+            {
+                self.finish(job.origin, Err(RequestError::Refused(reason)));
+            }
             (outcome, _) => self.finish(job.origin, outcome),
         }
     }
@@ -307,7 +313,7 @@ impl<R> Router<R> {
                 }
                 (Some(index), _) => shards.await_index(region, index, readers),
                 (None, _) => {
-                    self.topology.leads_no_more(region, from);
+                    self.topology.refused_by(region, from);
                     readers.into_iter().for_each(|reader| self.retry_reader(region, reader, from));
                 }
             }
@@ -333,10 +339,17 @@ impl<R> Router<R> {
     }
 
     /// Ends the questions past their deadline. A store that answers no forwarded request may be lost without a sign,
-    /// so it is forgotten that it leads.
+    /// so it is forgotten that it leads. No election tells of a lost leader of a remote region, so its reads return once it is silent.
     pub(super) fn expire_questions(&mut self) {
         let now = self.now.ticks;
-        for forwarded in self.questions.abandon_forwards(|it| it.job.deadline <= now) {
+        let topology = &self.topology;
+        let is_over = |it: &Forwarded<R>| {
+            it.job.deadline <= now
+                || topology.is_lost(it.to)
+                    && !topology.is_local(it.region)
+                    && it.job.is_repeatable()
+        };
+        for forwarded in self.questions.abandon_forwards(is_over) {
             self.forward_lost(forwarded);
         }
         for (_, reader) in self.questions.abandon_readers(|_, reader| reader.deadline <= now) {

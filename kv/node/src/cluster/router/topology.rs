@@ -14,6 +14,7 @@ use proto::region::RegionLeader;
 use raft::Index;
 
 use super::parking::Parking;
+use super::refusals::Refusals;
 use crate::cluster::ClusterOptions;
 use crate::cluster::directory::Directory;
 use crate::cluster::job::Via;
@@ -23,6 +24,9 @@ use crate::raw::format::encode_range;
 
 /// Maximum number of keys in a `Locate` message, and of regions in its answer.
 const LOCATE_MAX: usize = 64;
+
+/// Maximum number of such messages of a tick. Further keys take turns.
+const TICK_LOCATES_MAX: usize = 4;
 
 /// Ticks between two searches of the directory for gaps and for regions that seem unreachable.
 const REFRESH_TICKS: u64 = 20;
@@ -43,6 +47,8 @@ pub(super) struct Topology {
     /// The `HOST:PORT` where clients reach this store.
     native: Option<String>,
     election_ticks: u32,
+    /// The present tick.
+    now: u64,
     directory: Directory,
     stores: Stores,
     /// Regions that are on this store, with their data.
@@ -51,6 +57,7 @@ pub(super) struct Topology {
     relays: BTreeMap<RegionId, StoreId>,
     /// Regions in which a read has waited in vain, each with the index that it waited for.
     lagging: BTreeMap<RegionId, Index>,
+    refusals: Refusals,
     /// The directory's changes and the connected stores at the last search that found nothing to look up.
     found_whole: Option<Known>,
     /// The last result of [`Topology::suspects`], with the directory's changes and the connected stores of that time. Regions
@@ -59,6 +66,8 @@ pub(super) struct Topology {
     /// The keys that were asked for at the last tick or since, and the number of rounds since.
     asked: BTreeSet<Bytes>,
     urgent_rounds: u32,
+    /// The last key that had its turn at a tick.
+    last_turn: Bytes,
 }
 
 impl Topology {
@@ -67,15 +76,18 @@ impl Topology {
             own: regions.id(),
             native: options.native.clone(),
             election_ticks: options.election_ticks,
+            now: 0,
             directory: Directory::default(),
             stores: Stores::new(options.members.clone()),
             local: BTreeSet::new(),
             relays: BTreeMap::new(),
             lagging: BTreeMap::new(),
+            refusals: Refusals::default(),
             found_whole: None,
             readiness: None,
             asked: BTreeSet::new(),
             urgent_rounds: 0,
+            last_turn: Bytes::new(),
         };
         regions.regions().for_each(|id| topology.region_changed(regions, id));
         topology
@@ -111,6 +123,12 @@ impl Topology {
     /// Whether this store follows a region too far behind to serve its reads.
     pub(super) fn is_lagging(&self, regions: &Regions, region: RegionId) -> bool {
         self.lagging.get(&region).is_some_and(|index| lacks(regions, region, *index))
+            || self.refusals.is_outdated(region)
+    }
+
+    /// Whether a request for a region asks a store to route it further, if that store does not lead its keys.
+    pub(super) fn is_relayed(&self, region: RegionId, to: StoreId, via: Via) -> bool {
+        self.relay(region) == Some(to) || via == Via::Direct && self.refusals.is_outdated(region)
     }
 
     /// Returns the store that leads a region, if that is known and is another one.
@@ -121,7 +139,8 @@ impl Topology {
     /// Returns the next hop for a request to a region: its leader, or a relay.
     pub(super) fn way_to(&self, regions: &Regions, region: RegionId, via: Via) -> Option<StoreId> {
         let leader = self.other_leader(region).filter(|it| !self.seems_lost(regions, region, *it));
-        leader.or_else(|| self.relay(region).filter(|_| via == Via::Direct))
+        let works = |relay: &StoreId| self.is_local(region) || !self.is_lost(*relay);
+        leader.or_else(|| self.relay(region).filter(|it| via == Via::Direct && works(it)))
     }
 
     /// Returns the address to which a client is redirected, if it is. A client uses the named leader for all keys, so
@@ -143,11 +162,18 @@ impl Topology {
         self.stores.last_heard(store) + u64::from(self.silence_ticks()) <= now
     }
 
-    /// Whether the leader of a region of this store seems to be lost. A write that was sent to it could not
-    /// be repeated; one that waits here can go to the next leader.
+    /// Whether the leader of a region seems to be lost. A write that was sent to it could not be repeated; one that waits
+    /// here can go to the next leader.
     fn seems_lost(&self, regions: &Regions, region: RegionId, leader: StoreId) -> bool {
-        let is_silent = regions.silent_ticks(region) > self.silence_ticks();
-        (is_silent || !self.reaches(leader)) && self.is_local(region)
+        match self.is_local(region) {
+            true => regions.silent_ticks(region) > self.silence_ticks() || !self.reaches(leader),
+            false => self.is_lost(leader),
+        }
+    }
+
+    /// Whether another store is not connected, or its heartbeats have stopped. A store of release d10279d sends none.
+    pub(super) fn is_lost(&self, store: StoreId) -> bool {
+        !self.reaches(store) || self.stores.has_announced(store) && self.is_silent(store, self.now)
     }
 
     /// Returns the ticks after which a leader or store is taken for silent: those of half an election, and
@@ -163,8 +189,9 @@ impl Topology {
         regions.silent_ticks(region) > self.election_ticks.saturating_mul(2) && !has_relay
     }
 
+    /// Whether a remote region has no known leader that this store reaches.
     fn lacks_leader(&self, id: RegionId) -> bool {
-        self.directory.leader(id).is_none()
+        self.directory.leading_store(id).is_none_or(|leader| self.is_lost(leader))
     }
 
     fn reaches(&self, store: StoreId) -> bool {
@@ -173,16 +200,16 @@ impl Topology {
 
     // News.
 
-    /// Records that a region has come to this store, has changed or has left.
+    /// Records that a region has come to this store, has changed or has left. One that has left stays in the directory as a
+    /// remote one, so that this store remains ready.
     pub(super) fn region_changed(&mut self, regions: &Regions, id: RegionId) {
         self.local.remove(&id);
         (self.found_whole, self.readiness) = (None, None);
-        match regions.region(id) {
-            None => self.directory.forget(id),
-            Some(region) => {
-                self.local.extend((!region.peers.is_empty()).then_some(id));
-                self.directory.learn(region.clone());
-            }
+        self.relays.remove(&id);
+        self.refusals.forget(id);
+        if let Some(region) = regions.region(id) {
+            self.local.extend((!region.peers.is_empty()).then_some(id));
+            self.directory.learn(region.clone());
         }
         self.directory.set_leader(id, regions.leading_peer(id));
     }
@@ -192,8 +219,15 @@ impl Topology {
         self.lagging.insert(region, index);
     }
 
-    pub(super) fn forget_caught_up(&mut self, regions: &Regions) {
+    /// Begins tick `now`, and forgets the detours that are no longer needed.
+    pub(super) fn tick(&mut self, regions: &Regions, now: u64) {
+        self.now = now;
         self.lagging.retain(|region, index| lacks(regions, *region, *index));
+        self.refusals.expire(now);
+        let mut relays = std::mem::take(&mut self.relays);
+        let leader = |id: &RegionId| self.directory.leading_store(*id);
+        relays.retain(|id, _| self.is_local(*id) || leader(id).is_some_and(|it| self.is_lost(it)));
+        self.relays = relays;
     }
 
     /// Sets the leader that this store's own peer knows. Returns whether another store leads now.
@@ -201,6 +235,7 @@ impl Topology {
         let is_news = self.directory.set_leader(region, leader);
         if is_news && leader.is_some() {
             self.relays.remove(&region);
+            self.refusals.forget(region);
         }
         if is_news && let Some((_, Some(suspects))) = &mut self.readiness {
             suspects.insert(region);
@@ -208,7 +243,15 @@ impl Topology {
         is_news
     }
 
-    /// Forgets a store as the leader of a remote region, or as the relay for a local one, so that others are tried.
+    /// Records that a store has refused a request for a region, or a read index.
+    pub(super) fn refused_by(&mut self, region: RegionId, store: StoreId) {
+        if self.is_local(region) && self.other_leader(region) == Some(store) {
+            self.refusals.add(region, self.now);
+        }
+        self.leads_no_more(region, store);
+    }
+
+    /// Forgets a store as the leader of a remote region, or as a relay, so that others are tried.
     pub(super) fn leads_no_more(&mut self, region: RegionId, store: StoreId) {
         if self.relay(region) == Some(store) {
             self.relays.remove(&region);
@@ -241,7 +284,7 @@ impl Topology {
             // The refusal is older than the directory.
             _ if self.version(id) != Some(version) => {}
             // Of a region that is here the raft group itself knows better.
-            _ if self.is_local(id) => self.leads_no_more(id, store),
+            _ if self.is_local(id) => self.refused_by(id, store),
             // The region has split, or was merged.
             RegionError::NotLeader { region, .. } if region != id => self.directory.forget(id),
             RegionError::NotLeader { leader: Some(hint), .. } => {
@@ -284,28 +327,32 @@ impl Topology {
 
     // Lookups.
 
-    /// Returns the keys to ask all stores for at tick `now`: unplaced ones, and those of parked regions that are not here
-    /// or whose leader this store does not reach.
+    /// Returns the keys to ask all stores for at a tick: unplaced ones, and those of parked regions that are not here
+    /// or whose leader this store does not reach. Each list fits one message.
     pub(super) fn keys_to_locate<R>(
         &mut self,
         regions: &Regions,
         parking: &Parking<R>,
-        now: u64,
-    ) -> Vec<Bytes> {
+    ) -> Vec<Vec<Bytes>> {
         let leaderless = parking.regions().filter(|id| match self.is_local(*id) {
             true => self.is_cut_off(regions, *id),
             false => self.lacks_leader(*id),
         });
-        let mut keys: Vec<Bytes> = parking.unlocated_keys().cloned().collect();
+        let mut keys: BTreeSet<Bytes> = parking.unlocated_keys().cloned().collect();
         keys.extend(leaderless.filter_map(|id| Some(self.directory.region(id)?.start.clone())));
-        if now.is_multiple_of(REFRESH_TICKS) {
+        if self.now.is_multiple_of(REFRESH_TICKS) {
             keys.extend(self.doubtful_keys());
         }
-        keys.truncate(LOCATE_MAX);
-        keys.sort_unstable();
-        keys.dedup();
+        // In turns, or the regions that have lost their quorum would keep the others from being found.
+        let mut keys = Vec::from_iter(keys);
+        if keys.len() > TICK_LOCATES_MAX * LOCATE_MAX {
+            let served = keys.partition_point(|key| *key <= self.last_turn);
+            keys.rotate_left(served);
+            keys.truncate(TICK_LOCATES_MAX * LOCATE_MAX);
+            self.last_turn = keys[keys.len() - 1].clone();
+        }
         (self.asked, self.urgent_rounds) = (keys.iter().cloned().collect(), 0);
-        keys
+        keys.chunks(LOCATE_MAX).map(<[Bytes]>::to_vec).collect()
     }
 
     /// Returns the keys to ask all stores for at once: those of parked requests for other stores, unless they were asked
@@ -380,7 +427,7 @@ impl Topology {
         found.into_iter().map(with_leader).collect()
     }
 
-    /// Records remote regions, and relays to the leaders of local ones. Returns whether anything is new.
+    /// Records remote regions, and relays to the leaders that this store does not reach. Returns whether anything is new.
     pub(super) fn located(
         &mut self,
         regions: &Regions,
@@ -399,7 +446,13 @@ impl Topology {
             } else if !regions.overlaps(&region) {
                 // The regions of this store result from what was committed; what a message says does not.
                 is_news |= self.directory.learn(region);
-                is_news |= leader.is_some_and(|leader| self.told_leader(id, leader));
+                let Some(leader) = leader else { continue };
+                is_news |= self.told_leader(id, leader);
+                let has_relay = self.relay(id).is_some_and(|it| !self.is_lost(it));
+                if self.is_lost(leader.store) && !has_relay && !self.is_lost(from) {
+                    self.relays.insert(id, from);
+                    is_news = true;
+                }
             }
         }
         is_news
