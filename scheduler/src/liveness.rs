@@ -25,9 +25,11 @@ pub(crate) struct Liveness {
 #[derive(Debug, Default)]
 struct Signs {
     heard_ms: u64,
-    unreachable: BTreeSet<StoreId>,
+    /// The stores to which it has no connection, and since when.
+    unreachable: BTreeMap<StoreId, u64>,
     leaderless: BTreeSet<RegionId>,
     damaged: BTreeSet<RegionId>,
+    reserve_bytes: u64,
 }
 
 impl Liveness {
@@ -41,11 +43,13 @@ impl Liveness {
     }
 
     pub(crate) fn pulse(&mut self, pulse: Pulse) {
+        let since_ms = |to| self.now_ms - self.cut_ms(pulse.store, to).unwrap_or(0);
         let signs = Signs {
             heard_ms: self.now_ms,
-            unreachable: pulse.unreachable.into_iter().collect(),
+            unreachable: pulse.unreachable.iter().map(|to| (*to, since_ms(*to))).collect(),
             leaderless: pulse.leaderless.into_iter().collect(),
             damaged: pulse.damaged.into_iter().collect(),
+            reserve_bytes: pulse.reserve_bytes,
         };
         self.by_store.insert(pulse.store, signs);
     }
@@ -65,7 +69,17 @@ impl Liveness {
 
     /// Whether `from` has reported that it has no connection to `to`.
     pub(crate) fn is_cut(&self, from: StoreId, to: StoreId) -> bool {
-        self.by_store.get(&from).is_some_and(|it| it.unreachable.contains(&to))
+        self.cut_ms(from, to).is_some()
+    }
+
+    /// Returns the time for which every pulse of `from` has reported that.
+    pub(crate) fn cut_ms(&self, from: StoreId, to: StoreId) -> Option<u64> {
+        Some(self.now_ms - self.by_store.get(&from)?.unreachable.get(&to)?)
+    }
+
+    /// Returns the free bytes below which a store calls itself short of space; 0 if it has not said.
+    pub(crate) fn reserve_bytes(&self, store: StoreId) -> u64 {
+        self.by_store.get(&store).map_or(0, |it| it.reserve_bytes)
     }
 
     /// Whether a store has reported that its data of a region is damaged.

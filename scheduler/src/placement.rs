@@ -7,7 +7,8 @@
 //! | `replicas` | what a region lacks: missing, extra, down and drained peers, spread over places |
 //! | `leaders` | transfers away from stores that should lead nothing, and balance of leaders |
 //! | `size` | balance of data |
-//! | `flow` | balance of writes |
+//! | `space` | moves away from disks that are filling up |
+//! | `flow` | balance of load |
 //! | `merge` | union of small neighbours |
 //! | `by_hand` | what a person wants |
 //!
@@ -21,6 +22,7 @@ mod leaders;
 mod merge;
 mod replicas;
 mod size;
+mod space;
 mod steps;
 mod turns;
 
@@ -39,8 +41,8 @@ const ROUND_MS: u64 = 100;
 /// Rounds between two looks at the balance of data and leaders.
 const BALANCE_ROUNDS: u64 = 5;
 
-/// Rounds between two looks at the balance of writes, which all regions are looked at for.
-const FLOW_ROUNDS: u64 = 100;
+/// Rounds between two looks at the balance of load, which visits all regions.
+const FLOW_ROUNDS: u64 = 30;
 
 /// Largest number of regions whose replicas are checked in a round, and the part of all that is enough.
 const CHECKS_MAX: usize = 256;
@@ -56,7 +58,7 @@ pub(crate) struct Planner {
     evicted: Turns,
     led: Turns,
     held: Turns,
-    /// Bytes written a second from which on a region is moved for that alone.
+    /// The load at which a region is moved for that alone.
     hot: u64,
 }
 
@@ -92,6 +94,7 @@ impl Planner {
         }
         if self.round.is_multiple_of(BALANCE_ROUNDS) {
             if cluster.config.balance_regions {
+                space::relieve(cluster, &mut self.held);
                 size::balance(cluster, &mut self.held);
             }
             if cluster.config.balance_leaders {

@@ -38,7 +38,7 @@ pub(crate) const REGION_COST_BYTES: u64 = 1 << 20;
 pub(crate) struct Known {
     /// The last report of its leader.
     pub(crate) report: RegionReport,
-    /// Bytes written a second.
+    /// Its load.
     pub(crate) flow: Flow,
     /// When its range of keys was reported first.
     pub(crate) range_since_ms: u64,
@@ -51,7 +51,6 @@ pub(crate) struct Known {
 impl Known {
     /// Takes a report, given what was known of the region before.
     fn new(report: RegionReport, before: Option<&Known>, now_ms: u64) -> Known {
-        let flow = before.map_or(Flow::new(now_ms), |known| known.flow);
         let down_since_ms = match report.down.is_empty() {
             true => None,
             false => before.and_then(|known| known.down_since_ms).or(Some(now_ms)),
@@ -61,6 +60,11 @@ impl Known {
             lags.then(|| before.and_then(|known| known.lagging_since_ms).unwrap_or(now_ms));
         let is_same = |known: &&Known| known.region().epoch.version == report.region.epoch.version;
         let range_since_ms = before.filter(is_same).map_or(now_ms, |known| known.range_since_ms);
+        let flow = match before {
+            Some(known) if is_same(&known) => known.flow,
+            Some(known) => known.flow.of_new_range(now_ms),
+            None => Flow::new(now_ms),
+        };
         let flow = flow.after(report.written_bytes, now_ms);
         Known { flow, range_since_ms, down_since_ms, lagging_since_ms, report }
     }
@@ -200,6 +204,13 @@ impl Regions {
             }
         }
         Some(known)
+    }
+
+    /// Counts commands that a region has served, if it is known.
+    pub(crate) fn served(&mut self, id: RegionId, commands: u64, now_ms: u64) {
+        if let Some(known) = self.by_id.get_mut(&id) {
+            known.flow.serve(commands, now_ms);
+        }
     }
 
     pub(crate) fn get(&self, id: RegionId) -> Option<&Known> {

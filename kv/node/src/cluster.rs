@@ -47,7 +47,7 @@ use mark::mark;
 use proto::admin::Request as AdminRequest;
 use proto::link::LinkMessage;
 use proto::outcome::{Failure, RequestError, Response, Shortage, Time};
-use proto::peer::StoreId;
+use proto::peer::{RegionId, StoreId};
 use proto::store::StoreMessage;
 use proto::txn::Timestamp;
 use raftstore::{Alarm, Answer, Done, Metrics, RegionStatus, Store};
@@ -226,6 +226,15 @@ impl<R> Raft<R> {
 
     pub(crate) fn skip_gaps(&mut self, gaps: Arc<txn::Gaps>) {
         self.shards.skip_gaps(gaps);
+    }
+
+    pub(crate) fn disk_reserve(&self) -> u64 {
+        let room = self.maintenance.room();
+        room.reserve_on(room.disk().0)
+    }
+
+    pub(crate) fn take_busy_regions(&mut self) -> BTreeMap<RegionId, u64> {
+        self.router.heat().take_commands()
     }
 
     pub(crate) fn set_engine_margin(&mut self, bytes: u64) {

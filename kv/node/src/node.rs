@@ -7,7 +7,7 @@ use engine::{Durability, Engine};
 use proto::link::LinkMessage;
 use proto::outcome::{Response, Time};
 use proto::packet::Packet;
-use proto::peer::StoreId;
+use proto::peer::{RegionId, StoreId};
 use proto::store::StoreMessage;
 use raftstore::Store;
 
@@ -268,6 +268,24 @@ impl<R> Node<R> {
     pub fn timestamp_reported(&mut self, issued: proto::txn::Timestamp) {
         if let Node::Raft(raft) = self {
             raft.timestamp_reported(issued);
+        }
+    }
+
+    /// Takes the number of commands that each busy region has served on this store since the last call. They are for the
+    /// [pulse](proto::monitor::Pulse::commands): the scheduler spreads the leaders of hot regions by them.
+    pub fn take_busy_regions(&mut self) -> BTreeMap<RegionId, u64> {
+        match self {
+            Node::Raft(raft) => raft.take_busy_regions(),
+            Node::Solo(_) | Node::Dynamo(_) => BTreeMap::new(),
+        }
+    }
+
+    /// Returns the free bytes below which a store of a raft cluster is short of space, for its pulse. For others it is 0.
+    #[must_use]
+    pub fn disk_reserve(&self) -> u64 {
+        match self {
+            Node::Raft(raft) => raft.disk_reserve(),
+            Node::Solo(_) | Node::Dynamo(_) => 0,
         }
     }
 

@@ -26,6 +26,10 @@ pub struct Pulse {
     pub leaderless: Vec<RegionId>,
     /// Regions whose data is damaged on this store.
     pub damaged: Vec<RegionId>,
+    /// The busy regions that it leads, each with the number of its commands since the last pulse.
+    pub commands: Vec<(RegionId, u64)>,
+    /// The free bytes below which it is short of space; 0 if unknown.
+    pub reserve_bytes: u64,
 }
 
 impl Pulse {

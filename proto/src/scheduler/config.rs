@@ -19,7 +19,7 @@ pub struct Config {
     pub balance_regions: bool,
     /// Whether leadership is transferred so that stores lead equally many regions.
     pub balance_leaders: bool,
-    /// Whether regions that are written heavily are kept apart.
+    /// Whether hot regions are split, and led by different stores.
     pub balance_flow: bool,
     /// Whether neighbours are merged that have, together, less than a quarter of what a region may have.
     pub merge_regions: bool,

@@ -134,7 +134,7 @@ pub enum Reason {
     /// One store leads more regions than another.
     #[serde(rename = "leaders")]
     Leaders,
-    /// One store is written more than another.
+    /// One store has more load than another.
     #[serde(rename = "flow")]
     Flow,
     /// Two neighbours are small.

@@ -37,6 +37,9 @@ impl Leadership {
         if !pulse.address.is_empty() && !registered.is_empty() && pulse.address != *registered {
             return Ok(Report::Superseded(registered.clone()));
         }
+        for (region, commands) in &pulse.commands {
+            self.regions.served(*region, *commands, self.now_ms);
+        }
         self.liveness.pulse(pulse);
         Ok(Report::Done)
     }

@@ -31,8 +31,11 @@ pub(crate) struct Row {
     /// Whether it gives up its leaderships for lack of disk space.
     is_short: bool,
     place: Place,
-    /// Bytes that it may still get; 0 if its disk is too full.
-    room_bytes: u64,
+    /// Free bytes beyond those that it must keep; negative if it has less. Planned peers count as written, and those that
+    /// leave make up for a shortage.
+    room_bytes: i64,
+    /// Room that is left to growth and to repairs. Peers that have left a full disk thus do not return.
+    slack_bytes: i64,
     /// Sum of [`Known::weight`] over its peers.
     pub(crate) weight: i64,
     /// Number of regions that it leads.
@@ -53,7 +56,17 @@ impl Row {
 
     /// Whether it can accept a peer of size `bytes`.
     pub(crate) fn takes_peer(&self, bytes: u64) -> bool {
-        self.is_serving() && bytes < self.room_bytes
+        self.is_serving() && !self.is_short && signed(bytes) < self.room_bytes
+    }
+
+    /// Whether it has less free space than it must keep.
+    pub(crate) fn lacks_space(&self) -> bool {
+        self.room_bytes < 0
+    }
+
+    /// Whether its disk has room for peers that move for the sake of balance.
+    pub(crate) fn is_roomy(&self) -> bool {
+        self.room_bytes > self.slack_bytes
     }
 
     /// Whether it is up, and has been heard lately.
@@ -110,9 +123,12 @@ impl<'a> Cluster<'a> {
         let row = |(id, record): (&StoreId, &StoreRecord)| {
             let store = stores.get(*id);
             let kept_bytes = store.disk_bytes / 100 * u64::from(config.disk_free_percent);
-            let kept_bytes = kept_bytes.min(KEPT_BYTES_MAX);
+            let kept_bytes = kept_bytes.min(KEPT_BYTES_MAX).max(liveness.reserve_bytes(*id));
             let load = regions.load(*id);
-            let count = |count: u64| i64::try_from(count).unwrap_or(i64::MAX);
+            let room_bytes = match store.disk_bytes {
+                0 => i64::MAX,
+                _ => signed(store.free_bytes) - signed(kept_bytes),
+            };
             Row {
                 store: *id,
                 state: store.state(record, config, now_ms),
@@ -120,13 +136,10 @@ impl<'a> Cluster<'a> {
                 evicts_leaders: record.evicts_leaders,
                 is_short: store.is_short,
                 place: places.of(*id),
-                room_bytes: match (store.is_short, store.disk_bytes) {
-                    (true, _) => 0,
-                    (false, 0) => u64::MAX,
-                    (false, _) => store.free_bytes.saturating_sub(kept_bytes),
-                },
-                weight: count(load.map_or(0, |load| load.weight())),
-                leaders: count(load.map_or(0, |load| load.leaders.len() as u64)),
+                room_bytes: if store.is_short { room_bytes.min(-1) } else { room_bytes },
+                slack_bytes: signed(kept_bytes / 2),
+                weight: signed(load.map_or(0, |load| load.weight())),
+                leaders: signed(load.map_or(0, |load| load.leaders.len() as u64)),
                 receiving: 0,
                 sending: 0,
                 transfers: 0,
@@ -181,14 +194,31 @@ impl<'a> Cluster<'a> {
         self.may_balance(region, Aspect::Leader) && self.may_balance(region, Aspect::Peers)
     }
 
-    /// Whether a region may move to a store for the sake of balance: it has not left that one lately.
+    /// Whether a region may move to a store for the sake of balance: it has not left that one lately, and the disk is not
+    /// about to send it away again.
     pub(crate) fn may_return(&self, region: RegionId, store: StoreId) -> bool {
-        !self.operators.has_left(region, store)
+        !self.operators.has_left(region, store) && self.row(store).is_some_and(Row::is_roomy)
+    }
+
+    /// Returns the store that leads a region once its operator is done.
+    pub(crate) fn next_leader(&self, known: &Known) -> StoreId {
+        let steps = self.operators.get(known.region().id).map_or(&[][..], Operator::remaining);
+        let last = steps.iter().rev().find_map(|step| match step {
+            Action::TransferLeader { to } => Some(to.store),
+            _ => None,
+        });
+        last.unwrap_or(known.report.leader.store)
     }
 
     /// Whether the leader of a region is connected to a store, by its last pulse.
     pub(crate) fn reaches(&self, known: &Known, store: StoreId) -> bool {
         !self.liveness.is_cut(known.report.leader.store, store)
+    }
+
+    /// Whether the leader of a region has had no connection to a store for as long as a store may be silent.
+    pub(crate) fn has_lost(&self, known: &Known, store: StoreId) -> bool {
+        let cut_ms = self.liveness.cut_ms(known.report.leader.store, store);
+        cut_ms.is_some_and(|ms| ms >= self.config.store_down_ms)
     }
 
     /// Whether a peer has its data, on a store that both the scheduler and the leader hear.
@@ -282,15 +312,23 @@ impl<'a> Cluster<'a> {
 
     /// Counts steps as if they were done.
     fn count(&mut self, known: &Known, leader: StoreId, steps: &[Action]) {
-        let weight = i64::try_from(known.weight()).unwrap_or(i64::MAX);
+        let (weight, bytes) = (signed(known.weight()), signed(known.report.bytes));
         for step in steps {
             match step {
                 Action::AddLearner { peer } => self.change(peer.store, |row| row.weight += weight),
                 Action::Promote { peer, .. } => {
-                    self.change(peer.store, |row| row.receiving += 1);
+                    self.change(peer.store, |row| {
+                        row.receiving += 1;
+                        row.room_bytes = row.room_bytes.saturating_sub(bytes);
+                    });
                     self.change(leader, |row| row.sending += 1);
                 }
-                Action::Remove { peer } => self.change(peer.store, |row| row.weight -= weight),
+                Action::Remove { peer } => self.change(peer.store, |row| {
+                    row.weight -= weight;
+                    if row.lacks_space() {
+                        row.room_bytes = (row.room_bytes + bytes).min(0);
+                    }
+                }),
                 Action::TransferLeader { to } => {
                     self.change(leader, |row| {
                         row.leaders -= 1;
@@ -311,4 +349,8 @@ impl<'a> Cluster<'a> {
             change(&mut self.rows[at]);
         }
     }
+}
+
+fn signed(count: u64) -> i64 {
+    i64::try_from(count).unwrap_or(i64::MAX)
 }

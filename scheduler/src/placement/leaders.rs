@@ -31,8 +31,8 @@ pub(super) fn evict(cluster: &mut Cluster<'_>, turns: &mut Turns) {
     }
 }
 
-/// Plans transfers from the stores that lead most to those that lead least. Regions with more than `hot` bytes
-/// written a second are left to the balance of writes.
+/// Plans transfers from the stores that lead most to those that lead least. Regions with a load of `hot`
+/// or more are left to the balance of load.
 pub(super) fn balance(cluster: &mut Cluster<'_>, turns: &mut Turns, hot: u64) {
     let mut stores: Vec<(i64, StoreId)> = cluster
         .rows()

@@ -24,20 +24,24 @@ pub(super) fn check(cluster: &mut Cluster<'_>, known: &Known) {
 fn mend(cluster: &Cluster<'_>, known: &Known) -> Option<(Reason, Vec<Action>)> {
     let wanted = cluster.config.replicas.max(1) as usize;
     let voters: Vec<Peer> = known.voters().collect();
-    // Whoever added it has given up. What it has got so far is of use if a voter is missing.
-    if let Some(learner) = known.region().peers.iter().find(|peer| peer.learner) {
-        let stays = must_leave(cluster, known, *learner).is_none();
-        return Some(
-            match voters.len() < wanted && stays && cluster.reaches(known, learner.store) {
-                true => (
-                    Reason::MissingPeer,
-                    vec![Action::Promote { peer: *learner, instead_of: None }],
-                ),
-                false => (Reason::ExtraPeer, vec![Action::Remove { peer: *learner }]),
-            },
-        );
-    }
     let leaving = voters.iter().find_map(|peer| Some((*peer, must_leave(cluster, known, *peer)?)));
+    // Whoever added it has given up. What it has got so far is of use if a voter is missing, or must be replaced.
+    if let Some(&learner) = known.region().peers.iter().find(|peer| peer.learner) {
+        let stays =
+            must_leave(cluster, known, learner).is_none() && cluster.reaches(known, learner.store);
+        // Where a replacement cannot be filled, another store is tried.
+        let can_fill =
+            cluster.row(learner.store).is_some_and(|it| it.is_serving() && !it.lacks_space());
+        return Some(match leaving {
+            _ if stays && voters.len() < wanted => {
+                (Reason::MissingPeer, vec![Action::Promote { peer: learner, instead_of: None }])
+            }
+            Some((peer, reason)) if stays && can_fill && voters.len() == wanted => {
+                (reason, steps::hand_over(cluster, known, peer, learner))
+            }
+            _ => (Reason::ExtraPeer, vec![Action::Remove { peer: learner }]),
+        });
+    }
     match leaving {
         Some((peer, reason)) if voters.len() > wanted => {
             Some((reason, steps::remove(cluster, known, peer)))
@@ -58,13 +62,14 @@ fn mend(cluster: &Cluster<'_>, known: &Known) -> Option<(Reason, Vec<Action>)> {
     }
 }
 
-/// Returns the reason why a peer must be replaced, if it must: its store is lost or drained, or the peer itself
-/// has been silent for as long as a store may be.
+/// Returns the reason why a peer must be replaced, if it must: its store is lost or drained, or its leader
+/// has not heard it for as long as a store may be silent.
 fn must_leave(cluster: &Cluster<'_>, known: &Known, peer: Peer) -> Option<Reason> {
     let Some(row) = cluster.row(peer.store) else { return Some(Reason::Draining) };
     let is_silent = known.report.down.iter().any(|down| down.id == peer.id);
     let down_ms = known.down_since_ms.map_or(0, |since_ms| cluster.now_ms - since_ms);
-    let is_down = is_silent && down_ms >= cluster.config.store_down_ms;
+    let is_down =
+        is_silent && down_ms >= cluster.config.store_down_ms || cluster.has_lost(known, peer.store);
     row.must_leave().or(is_down.then_some(Reason::DownPeer))
 }
 

@@ -52,7 +52,7 @@ pub(super) fn balance(cluster: &mut Cluster<'_>, turns: &mut Turns) {
 /// Returns the weight of the lightest store that can receive; `None` if not even an empty region is
 /// worth moving there from a store of this weight.
 fn lightest_target(cluster: &Cluster<'_>, weight: i64) -> Option<i64> {
-    let targets = cluster.rows().iter().filter(|row| cluster.can_receive(row));
+    let targets = cluster.rows().iter().filter(|row| cluster.can_receive(row) && row.is_roomy());
     targets
         .map(|row| row.weight)
         .min()
@@ -65,7 +65,11 @@ fn lightest_target(cluster: &Cluster<'_>, weight: i64) -> Option<i64> {
 /// First come up to `PENDING_MAX` whose peer there has no data yet (`Load::pending`), then those
 /// that it follows (`Turns::followers`), and then those that it leads (`Turns::leaders`). In each
 /// of the last two groups the heaviest come first, since they need the fewest moves.
-fn candidates(cluster: &Cluster<'_>, source: StoreId, turns: &mut Turns) -> Vec<RegionId> {
+pub(super) fn candidates(
+    cluster: &Cluster<'_>,
+    source: StoreId,
+    turns: &mut Turns,
+) -> Vec<RegionId> {
     // stage 3c
     let Some(load) = cluster.regions.load(source) else { return Vec::new() };
     let weight = |region: &RegionId| cluster.regions.get(*region).map(Known::weight);
@@ -107,11 +111,16 @@ fn choose<'a>(
 
 /// Whether a region has all its peers, and all but `peer` have the data; and whether it has rested.
 fn may_move(cluster: &Cluster<'_>, known: &Known, peer: Peer) -> bool {
+    can_move(cluster, known, peer) && cluster.may_balance(known.region().id, Aspect::Peers)
+}
+
+/// As [`may_move`], but for a move that does not wait for the cool-down.
+pub(super) fn can_move(cluster: &Cluster<'_>, known: &Known, peer: Peer) -> bool {
     let peers = &known.region().peers;
     let is_whole = peers.len() == cluster.config.replicas as usize && known.report.down.is_empty();
     is_whole
         && peers.iter().all(|it| !it.learner && (it.id == peer.id || cluster.works(known, *it)))
-        && cluster.may_balance(known.region().id, Aspect::Peers)
+        && cluster.is_free(known.region().id)
         && cluster.can_send(known)
 }
 

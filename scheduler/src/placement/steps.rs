@@ -33,21 +33,32 @@ pub(super) fn remove(cluster: &Cluster<'_>, known: &Known, peer: Peer) -> Vec<Ac
     transfer.into_iter().chain([Action::Remove { peer }]).collect()
 }
 
-/// Replaces a peer by one on another store. If the peer leads, so does the new one if it may.
+/// Replaces a peer by one on another store.
 pub(super) fn replace(
     cluster: &Cluster<'_>,
     known: &Known,
     peer: Peer,
     to: StoreId,
 ) -> Vec<Action> {
-    let mut steps = add(to);
+    let new = new_peer(to);
+    [vec![Action::AddLearner { peer: new }], hand_over(cluster, known, peer, new)].concat()
+}
+
+/// Replaces a peer by a learner. If the peer leads, so does the learner if it may.
+pub(super) fn hand_over(
+    cluster: &Cluster<'_>,
+    known: &Known,
+    peer: Peer,
+    learner: Peer,
+) -> Vec<Action> {
+    let mut steps = vec![Action::Promote { peer: learner, instead_of: None }];
     if known.report.leader.id == peer.id {
         let leaders = |store| cluster.row(store).filter(|row| row.takes_leaders());
-        let new = leaders(to).map(|row| (row.leaders, new_peer(to)));
+        let new = leaders(learner.store).map(|row| (row.leaders, learner));
         let other = cluster.successor(known, peer);
         let other = other.and_then(|other| Some((leaders(other.store)?.leaders, other)));
         let successor = new.into_iter().chain(other).min_by_key(|(leaders, _)| *leaders);
-        let (_, to) = successor.unwrap_or((0, new_peer(to)));
+        let (_, to) = successor.unwrap_or((0, learner));
         steps.push(Action::TransferLeader { to });
     }
     steps.push(Action::Remove { peer });

@@ -177,6 +177,49 @@ fn hot_regions_are_led_by_different_stores() {
     assert_eq!(world.transfers, transfers, "then they stay");
 }
 
+/// The regions begin on three of six stores, and only their load is a reason to move them.
+#[test]
+fn regions_that_are_only_read_spread_over_all_stores() {
+    let config = Config { balance_regions: false, balance_leaders: false, ..Config::default() };
+    let mut world = World::new(config, 1);
+    let stores: Vec<StoreId> = (0..6).map(|_| world.add_store(&[])).collect();
+    world.fill(&vec![stores[..3].to_vec(); 6], |_| 10 * MIB);
+    world.run(30_000);
+    world.commands = world.regions.keys().map(|region| (*region, 2500)).collect();
+    world.run(30_000);
+    assert!(world.leaders().values().all(|count| *count == 1), "{:?}", world.leaders());
+    let changes = (world.transfers, world.moves.len());
+    world.run(1_200_000);
+    assert_eq!((world.transfers, world.moves.len()), changes, "then they stay");
+}
+
+#[test]
+fn a_small_disk_hands_peers_away_as_they_grow() {
+    // Without a reserve, a twentieth of the disk stays free.
+    check_small_disk(0, 1900 * MIB);
+    check_small_disk(200 * MIB, 1800 * MIB);
+}
+
+fn check_small_disk(reserve_bytes: u64, bytes_max: u64) {
+    let mut world = World::new(Config::default(), 1);
+    let stores: Vec<StoreId> = (0..4).map(|_| world.add_store(&[])).collect();
+    let (small, store) = (stores[3], world.stores.get_mut(&stores[3]).unwrap());
+    (store.disk_bytes, store.reserve_bytes) = (2000 * MIB, reserve_bytes);
+    world.heartbeat_ms = 1000;
+    world.fill(&vec![stores[..3].to_vec(); 400], |_| 10 * MIB);
+    world.run(200_000);
+    assert!(world.stores[&small].bytes > bytes_max - 120 * MIB, "{:?}", world.sizes());
+    let filled = world.moves.len();
+    for _ in 0..8 {
+        let regions: Vec<RegionId> = world.regions.keys().copied().collect();
+        regions.into_iter().for_each(|region| world.grow(region, MIB / 2));
+        world.run(30_000);
+        assert!(world.stores[&small].bytes <= bytes_max, "{:?}", world.sizes());
+    }
+    assert!(world.stores[&small].bytes > bytes_max - 120 * MIB, "{:?}", world.sizes());
+    assert!(world.moves[filled..].iter().all(|it| it.to != small), "none goes back");
+}
+
 #[test]
 fn a_new_leader_of_the_schedulers_goes_on() {
     let mut world = World::new(Config::default(), 1);

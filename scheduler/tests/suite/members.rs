@@ -291,6 +291,39 @@ fn a_repair_passes_over_a_store_that_the_leader_cannot_reach() {
     assert_eq!((world.lost_peers(), world.stores[&ids[4]].peers), (0, 1));
 }
 
+/// Its store stays up for the scheduler, and the other follower still hears the leader.
+#[test]
+fn a_follower_that_its_leader_cannot_reach_is_replaced_after_its_time() {
+    let mut world = World::new(Config { store_down_ms: 120_000, ..Config::default() }, 1);
+    let ids: Vec<StoreId> = (0..4).map(|_| world.add_store(&[])).collect();
+    world.fill(&[ids[..3].to_vec()], |_| MIB);
+    for _ in 0..2 {
+        world.stores.get_mut(&ids[0]).unwrap().unreachable.clear();
+        world.run(30_000);
+        world.stores.get_mut(&ids[0]).unwrap().unreachable.insert(ids[1]);
+        world.run(100_000);
+        assert_eq!(world.moves.len(), 0);
+    }
+    world.run(60_000);
+    assert_eq!(world.stores.values().map(|it| it.peers).collect::<Vec<_>>(), [1, 0, 1, 1]);
+}
+
+#[test]
+fn an_interrupted_repair_keeps_its_copy() {
+    let mut world = World::new(Config { store_down_ms: 40_000, ..Config::default() }, 1);
+    let ids: Vec<StoreId> = (0..4).map(|_| world.add_store(&[])).collect();
+    world.fill(&[ids[..3].to_vec()], |_| 1000 * MIB);
+    world.run(30_000);
+    world.kill(ids[1]);
+    world.run(50_000);
+    assert_eq!((world.moves.len(), world.lost_peers()), (1, 1), "the copy has begun");
+    let region = world.moves[0].region;
+    done(&mut world, Request::Cancel { region });
+    world.run(1_800_000);
+    assert_eq!((world.moves.len(), world.lost_peers()), (1, 0));
+    assert!(world.regions[&region].report.region.peers.iter().all(|peer| !peer.learner));
+}
+
 #[test]
 fn a_region_keeps_its_size_until_its_new_leader_has_measured_it() {
     let (mut world, ids) = cluster(3, Config::default());

@@ -33,7 +33,7 @@ const DOWN_MS: u64 = 10_000;
 /// Speed of a copy.
 const BYTES_PER_MS: u64 = 50_000;
 
-/// Disk of a store.
+/// The default of [`SimStore::disk_bytes`].
 const DISK_BYTES: u64 = 1 << 44;
 
 /// A store.
@@ -51,6 +51,11 @@ pub struct SimStore {
     /// Number of its peers, and their bytes.
     pub peers: usize,
     pub bytes: u64,
+    pub disk_bytes: u64,
+    /// The free bytes below which it is short of space.
+    pub reserve_bytes: u64,
+    /// Stores to which its pulses report no connection, although they run.
+    pub unreachable: BTreeSet<StoreId>,
 }
 
 impl SimStore {
@@ -95,6 +100,8 @@ pub struct World {
     pub old_stores: BTreeSet<StoreId>,
     /// Time between two heartbeats of a store, unless something has changed.
     pub heartbeat_ms: u64,
+    /// The commands that busy regions serve a second.
+    pub commands: BTreeMap<RegionId, u64>,
     cluster: u64,
 }
 
@@ -112,6 +119,7 @@ impl World {
             split_bytes: 0,
             old_stores: BTreeSet::new(),
             heartbeat_ms: HEARTBEAT_MS,
+            commands: BTreeMap::new(),
             cluster: 0,
         }
     }
@@ -132,6 +140,9 @@ impl World {
             generation: 0,
             peers: 0,
             bytes: 0,
+            disk_bytes: DISK_BYTES,
+            reserve_bytes: 0,
+            unreachable: BTreeSet::new(),
         };
         self.stores.insert(store, new);
         self.heartbeats.insert((next_ms, store));
@@ -220,6 +231,16 @@ impl World {
         self.touch(region);
     }
 
+    /// Adds bytes to a region.
+    pub fn grow(&mut self, region: RegionId, bytes: u64) {
+        let report = &mut self.regions.get_mut(&region).unwrap().report;
+        report.bytes += bytes;
+        for peer in &report.region.peers {
+            self.stores.get_mut(&peer.store).unwrap().bytes += bytes;
+        }
+        self.touch(region);
+    }
+
     /// Kills a store.
     pub fn kill(&mut self, store: StoreId) {
         self.cut_off(store);
@@ -305,6 +326,10 @@ impl World {
             let mut pulse = Pulse::new(self.cluster, *id);
             let unreachable = if store.is_cut_off { &all } else { &away };
             pulse.unreachable = unreachable.iter().copied().filter(|it| it != id).collect();
+            pulse.unreachable.extend(&store.unreachable);
+            pulse.reserve_bytes = store.reserve_bytes;
+            let leads = |it: &(RegionId, u64)| self.regions[&it.0].report.leader.store == *id;
+            pulse.commands = self.commands.clone().into_iter().filter(leads).collect();
             self.shell.scheduler.query(Query::Pulse(pulse)).unwrap();
         }
     }
@@ -340,7 +365,9 @@ impl World {
         self.heartbeats.insert((store.next_ms, id));
         let dirty = std::mem::take(&mut store.dirty);
         let mut reports = Vec::new();
-        let generation = store.generation;
+        let (generation, disk_bytes) = (store.generation, store.disk_bytes);
+        let free_bytes = disk_bytes.saturating_sub(store.bytes);
+        let is_short = free_bytes < store.reserve_bytes;
         for region in dirty {
             let Some(it) = self.regions.get_mut(&region) else { continue };
             if it.report.leader.store == id {
@@ -351,8 +378,9 @@ impl World {
         let heartbeat = Heartbeat {
             store: id,
             generation,
-            disk_bytes: DISK_BYTES,
-            free_bytes: DISK_BYTES,
+            disk_bytes,
+            free_bytes,
+            is_short,
             knows_joint: !self.old_stores.contains(&id),
             split_bytes: self.split_bytes,
             split_keys: self.split_bytes,

@@ -4,7 +4,8 @@
 //! several periods, at the median key of an earlier one. So a load that moves on, such as ascending inserts, causes no
 //! split, and neither does one hot key or requests that span the cut: two regions would serve them no better.
 //!
-//! A region with a fraction of that load is *busy*. It is kept from merges, which would only lead to the next split.
+//! A region with a fraction of that load is *busy*. It is kept from merges, which would only lead to the next split, and
+//! its commands are counted for the scheduler, which moves leaders by them.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -46,6 +47,8 @@ pub(super) struct Heat {
     busy: BTreeMap<RegionId, u64>,
     /// Regions that have become busy, or have ceased to be.
     changed: Vec<RegionId>,
+    /// Commands of busy regions in the periods that have ended since they were last taken.
+    commands: BTreeMap<RegionId, u64>,
 }
 
 #[derive(Debug)]
@@ -65,6 +68,7 @@ impl Default for Heat {
             hot: None,
             busy: BTreeMap::new(),
             changed: Vec::new(),
+            commands: BTreeMap::new(),
         }
     }
 }
@@ -114,6 +118,11 @@ impl Heat {
         std::mem::take(&mut self.changed)
     }
 
+    /// Takes the number of commands that each busy region has served.
+    pub(super) fn take_commands(&mut self) -> BTreeMap<RegionId, u64> {
+        std::mem::take(&mut self.commands)
+    }
+
     /// Takes the samples of a period, and updates the busy regions. Returns the samples of a hot region that has over two
     /// thirds of them: while a store's load comes from several regions, moving them spreads it.
     fn end_period(&mut self, now: u64) -> Option<(RegionId, Vec<KeySpan>)> {
@@ -131,6 +140,10 @@ impl Heat {
             }
         }
         self.changed.extend(self.busy.extract_if(.., |_, end| *end <= now).map(|it| it.0));
+        self.commands.retain(|region, _| self.busy.contains_key(region));
+        for (region, spans) in by_region.iter().filter(|it| self.busy.contains_key(it.0)) {
+            *self.commands.entry(*region).or_default() += (spans.len() * stride) as u64;
+        }
         let is_hot = |count: usize| count * stride >= HOT_COMMANDS && 3 * count > 2 * all;
         by_region.into_iter().find(|(_, spans)| is_hot(spans.len()))
     }

@@ -122,6 +122,9 @@ impl Maintenance {
     /// Records that the known leader of a region has changed.
     pub(super) fn leader_changed(&mut self, regions: &Regions, region: RegionId) {
         self.growth.leads(region, regions.is_leader(region));
+        if regions.leading_peer(region).is_some_and(|it| it.store != regions.id()) {
+            self.growth.follows(region);
+        }
         self.report(region);
     }
 

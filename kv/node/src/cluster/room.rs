@@ -137,7 +137,7 @@ impl Room {
         self.log_is_full = report.log_is_full;
         let Some((total, free)) = report.disk else { return };
         self.disk = (total, free);
-        let reserve = self.reserve_bytes.unwrap_or_else(|| disk_reserve(total));
+        let reserve = self.reserve_on(total);
         self.unmeasured_bytes_max = (reserve / UNMEASURED_PART).max(UNMEASURED_BYTES_MIN);
         let wanted = match self.is_low {
             true => reserve.saturating_add(reserve / EASED_PART),
@@ -168,6 +168,11 @@ impl Room {
     pub(super) fn proposed(&mut self, bytes: u64) {
         self.promised_bytes += bytes;
         self.next_promised_bytes = self.next_promised_bytes.map(|it| it + bytes);
+    }
+
+    /// Returns the reserve on a disk of `total` bytes.
+    pub(super) fn reserve_on(&self, total: u64) -> u64 {
+        self.reserve_bytes.unwrap_or_else(|| disk_reserve(total))
     }
 
     /// Whether proposed writes may have used up the space above the reserve.

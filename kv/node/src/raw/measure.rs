@@ -88,7 +88,8 @@ impl MeasureTask {
         if !is_large && !self.must_split {
             return Vec::new();
         }
-        let of = |size: u64, limit: u64| size.saturating_mul(3).div_ceil(limit.max(1) * 2);
+        let of =
+            |size: u64, limit: u64| size.saturating_mul(3).div_ceil(limit.max(1).saturating_mul(2));
         let parts = of(size.bytes, limits.bytes).max(of(size.keys, limits.keys));
         let parts = u128::from(parts.clamp(2, PARTS_MAX));
         let weight = |bytes: u64, keys: u64| {

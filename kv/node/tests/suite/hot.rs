@@ -1,19 +1,18 @@
-//! A hot region is split, and its halves are led by different stores.
+//! A hot region is split, and the load of its halves is counted.
 
 use engine::Cf;
-use proto::peer::{RegionId, StoreId};
-use proto::scheduler::Operation;
+use proto::peer::RegionId;
 use raft::ReadMode;
 use tinykv_node::{Chunk, Read};
 use types::layout::{ELEMENTS, element_key, find_separator};
 
 use crate::cluster::{Cluster, STORES, UNLIMITED, key};
 
-/// Reads from one region until it is split. Returns the store that led it, and the new region.
-fn split_by_load(cluster: &mut Cluster) -> (u64, RegionId) {
-    split_by_reads(cluster, |key| Read::Get { cf: Cf::Default, key: key.into() })
+fn get(key: String) -> Read {
+    Read::Get { cf: Cf::Default, key: key.into() }
 }
 
+/// Reads from one region until it is split. Returns the store that led it, and the new region.
 fn split_by_reads(cluster: &mut Cluster, read: fn(String) -> Read) -> (u64, RegionId) {
     cluster.until("it is led", |cluster| cluster.reports.len() == 1);
     let leader = cluster.leader(1);
@@ -33,31 +32,19 @@ fn split_by_reads(cluster: &mut Cluster, read: fn(String) -> Read) -> (u64, Regi
 }
 
 #[test]
-fn the_scheduler_is_asked_to_move_the_lead_of_one_half() {
+fn the_commands_of_both_halves_are_counted_for_the_scheduler() {
     let mut cluster = Cluster::open(1, ReadMode::Quorum, Some(UNLIMITED));
-    let (leader, _) = split_by_load(&mut cluster);
-    cluster.ticks(80);
-    let moves = matches!(cluster.operations[..],
-        [Operation::TransferLeader { region: RegionId(1), to }] if to != StoreId(leader));
-    assert!(moves, "{:?}", cluster.operations);
-}
-
-/// The balance of leaders is often faster. A second move could bring both halves together again.
-#[test]
-fn no_move_is_asked_for_once_a_half_has_moved() {
-    for moves_new in [true, false] {
-        let mut cluster = Cluster::open(1, ReadMode::Quorum, Some(UNLIMITED));
-        let (leader, new) = split_by_load(&mut cluster);
-        // The step comes with the heartbeat after the next round of planning.
-        cluster.ticks(35);
-        let half = if moves_new { new } else { RegionId(1) };
-        let other = STORES.into_iter().find(|store| *store != leader).unwrap();
-        let peer = cluster.raft(leader).region(half).unwrap().peer_on(StoreId(other)).unwrap();
-        cluster.raft_mut(leader).transfer_leader(half, peer.id).unwrap();
-        cluster.ticks(80);
-        assert_eq!(cluster.leader(half.0), other);
-        assert_eq!(cluster.operations, []);
+    let (leader, new) = split_by_reads(&mut cluster, get);
+    cluster.ticks(20);
+    cluster.node(leader).take_busy_regions();
+    for (number, count) in [(0, 3200), (39, 1600)] {
+        cluster.ask(leader, Chunk::from(vec![get(key(number)).into(); count]));
     }
+    cluster.ticks(20);
+    let counted = cluster.node(leader).take_busy_regions();
+    assert_eq!(counted, [(RegionId(1), 3200), (new, 1600)].into());
+    cluster.ticks(20);
+    assert!(STORES.into_iter().all(|store| cluster.node(store).take_busy_regions().is_empty()));
 }
 
 /// The steps of commands across regions may begin with an element, for which these reads stand.

@@ -5,7 +5,7 @@ use engine::Cf;
 use proto::peer::{Epoch, Peer, Region, RegionId, StoreId};
 use proto::scheduler::{Action, Step};
 use raft::ReadMode;
-use tinykv_node::{Chunk, Expiry, Report, Write};
+use tinykv_node::{Chunk, Expiry, RegionLimits, Report, Write};
 
 use crate::cluster::{Cluster, UNLIMITED, key};
 
@@ -114,6 +114,47 @@ fn a_region_in_which_small_ranges_are_removed_is_seldom_measured_and_holds_up_no
     }
     assert_eq!(cluster.reports[&RegionId(2)].keys, 3);
     assert!(cluster.measurements - before < 10, "{}", cluster.measurements - before);
+}
+
+#[test]
+fn inherited_regions_are_measured_at_a_limited_rate_and_hold_up_no_other() {
+    let regions = 6;
+    let mut cluster = Cluster::open(regions, ReadMode::Quorum, Some(UNLIMITED));
+    cluster.until("all are led", |cluster| cluster.reports.len() as u64 == regions);
+    for region in 1..=regions {
+        hand_over(&mut cluster, region, if region == regions { 2 } else { 1 });
+        cluster.ask(1, put_many(region, 1, if region == regions { 1 } else { 5 << 20 }));
+    }
+    cluster.until("all are measured", |it| it.reports.values().all(|it| it.keys == 1));
+    for id in (1..regions).map(RegionId) {
+        let peer = cluster.raft(1).region(id).unwrap().peer_on(StoreId(2)).unwrap();
+        cluster.raft_mut(1).transfer_leader(id, peer.id).unwrap();
+    }
+    let removal = Write::DeleteRange { cf: Cf::Default, start: key(regions).into(), end: None };
+    cluster.ask(2, Chunk::from(vec![removal.into()]));
+    cluster.ticks(8);
+    let unmeasured = cluster.reports.values().filter(|it| !it.is_measured).count();
+    assert_eq!((unmeasured, cluster.reports[&RegionId(regions)].keys), (3, 0));
+    cluster.until("all are measured again", |it| it.reports.values().all(|it| it.is_measured));
+}
+
+#[test]
+fn a_region_that_fills_is_measured_a_few_times_and_split_at_its_limit() {
+    let limits = RegionLimits { keys: 800, bytes: 1 << 30, ..UNLIMITED };
+    let mut cluster = Cluster::open(1, ReadMode::Quorum, Some(limits));
+    cluster.until("it is measured", |it| it.reports.values().any(|it| it.is_measured));
+    let (leader, before) = (cluster.leader(1), cluster.measurements);
+    let (cf, expiry) = (Cf::Default, Expiry::Never);
+    for round in 0..9 {
+        assert_eq!(cluster.raft(leader).regions().count(), 1);
+        let pair = |at| (Bytes::from(format!("{round}{at}")), Bytes::from(vec![0; 4 << 10]));
+        let pairs = (0..100).map(pair).collect();
+        cluster.ask(leader, Chunk::from(vec![Write::PutMany { cf, pairs, expiry }.into()]));
+        assert!(cluster.measurements - before <= 5, "{} times", cluster.measurements - before);
+        cluster.tick();
+    }
+    cluster.ticks(2);
+    assert_eq!(cluster.raft(leader).regions().count(), 2);
 }
 
 #[test]

@@ -76,8 +76,6 @@ pub struct Cluster {
     pub reports: BTreeMap<RegionId, scheduler::RegionReport>,
     /// The steps with which the scheduler answers each heartbeat.
     pub steps: Vec<scheduler::Step>,
-    /// The operations that stores have asked the scheduler for.
-    pub operations: Vec<scheduler::Operation>,
     /// Reads of the log that stores have left to the test.
     pub log_reads: Vec<LogRead>,
     /// Whether the searches for expired keys and abandoned holds run.
@@ -170,7 +168,6 @@ impl Cluster {
             victim: None,
             reports: BTreeMap::new(),
             steps: Vec::new(),
-            operations: Vec::new(),
             log_reads: Vec::new(),
             sweeps: false,
             held_reads: None,
@@ -359,10 +356,6 @@ impl Cluster {
                 Some(scheduler::Response::Heard(Box::new(heard)))
             }
             scheduler::Request::Config => Some(scheduler::Response::Config(Default::default())),
-            scheduler::Request::Operate(operation) => {
-                self.operations.push(operation);
-                None
-            }
             _ => None,
         }
     }

@@ -1,13 +1,14 @@
-//! The sign of life that a store sends to the scheduler every second, with its connections and its ailing regions.
+//! The sign of life that a store sends to the scheduler every second, with its connections, and its ailing and busy regions.
 //! It has a connection of its own, so that it never waits behind a large heartbeat.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
 use client::Client;
 use net::transport::Peers;
-use node::Notice;
+use node::{Node, Notice};
 use parking_lot::Mutex;
 use proto::monitor::{Pulse, Query, Report};
 use proto::packet::Packet;
@@ -26,16 +27,19 @@ const ELECTION: Duration = Duration::from_millis(1500);
 /// Maximum number of regions in each list of a pulse.
 const REGIONS_MAX: usize = 10_000;
 
-/// The regions of this store that are not well.
+/// The state of the node that goes into the next pulse.
 #[derive(Debug, Default)]
-pub(super) struct Ailments {
-    /// Those that have lost their leader, and when.
+pub(super) struct Vitals {
+    /// The regions that have lost their leader, and when.
     leaderless: Mutex<BTreeMap<RegionId, Instant>>,
     /// Those whose data is damaged here.
     damaged: Mutex<BTreeSet<RegionId>>,
+    /// The commands of busy ones since the last pulse.
+    commands: Mutex<BTreeMap<RegionId, u64>>,
+    reserve_bytes: AtomicU64,
 }
 
-impl Ailments {
+impl Vitals {
     pub(super) fn observe(&self, notice: &Notice) {
         match notice {
             Notice::Leader(region, None) => {
@@ -49,9 +53,15 @@ impl Ailments {
         }
     }
 
-    /// Forgets the damage of regions that were repaired, found sound or removed.
-    pub(super) fn retain_damaged(&self, is_damaged: impl Fn(RegionId) -> bool) {
-        self.damaged.lock().retain(|region| is_damaged(*region));
+    /// Takes the news of a tick. The damage of regions that were repaired, found sound or removed is forgotten.
+    pub(super) fn update<R>(&self, node: &mut Node<R>) {
+        if let Node::Raft(raft) = node {
+            self.damaged.lock().retain(|region| raft.store().is_data_damaged(*region));
+        }
+        for (region, count) in node.take_busy_regions() {
+            *self.commands.lock().entry(region).or_default() += count;
+        }
+        self.reserve_bytes.store(node.disk_reserve(), Relaxed);
     }
 
     fn overdue(&self) -> Vec<RegionId> {
@@ -67,15 +77,11 @@ pub(super) struct Pulses {
     schedulers: String,
     options: client::Options,
     peers: Arc<Peers<Packet>>,
-    ailments: Arc<Ailments>,
+    vitals: Arc<Vitals>,
 }
 
 impl Pulses {
-    pub(super) fn new(
-        config: &Config,
-        peers: Arc<Peers<Packet>>,
-        ailments: Arc<Ailments>,
-    ) -> Pulses {
+    pub(super) fn new(config: &Config, peers: Arc<Peers<Packet>>, vitals: Arc<Vitals>) -> Pulses {
         let mut own = Pulse::new(config.cluster_id, StoreId(config.store_id));
         own.address = config.cluster.0.get(&config.store_id).cloned().unwrap_or_default();
         Pulses {
@@ -83,7 +89,7 @@ impl Pulses {
             schedulers: config.scheduler.0.join(","),
             options: client::Options { timeout: INTERVAL, ..config.client_options() },
             peers,
-            ailments,
+            vitals,
         }
     }
 
@@ -96,12 +102,13 @@ impl Pulses {
         ticks.tick().await;
         while !self.schedulers.is_empty() {
             ticks.tick().await;
+            // Made in any case, so that the commands of an outage are not taken for those of a second.
+            let pulse = self.pulse();
             if scheduler.is_none() {
                 scheduler = Client::connect(&self.schedulers, self.options.clone()).await.ok();
             }
             if let Some(scheduler) = &scheduler
-                && let Ok(Report::Superseded(address)) =
-                    scheduler.query(&Query::Pulse(self.pulse())).await
+                && let Ok(Report::Superseded(address)) = scheduler.query(&Query::Pulse(pulse)).await
             {
                 return halt.halt(format!(
                     "another process has registered as store {}, at {address}: one of them runs on a copy of the \
@@ -116,8 +123,11 @@ impl Pulses {
         let mut pulse = self.own.clone();
         let lost = self.peers.status().into_iter().filter(|peer| !peer.connected);
         pulse.unreachable = lost.map(|peer| StoreId(peer.id)).collect();
-        pulse.leaderless = self.ailments.overdue();
-        pulse.damaged = self.ailments.damaged.lock().iter().copied().take(REGIONS_MAX).collect();
+        pulse.leaderless = self.vitals.overdue();
+        pulse.damaged = self.vitals.damaged.lock().iter().copied().take(REGIONS_MAX).collect();
+        let commands = std::mem::take(&mut *self.vitals.commands.lock());
+        pulse.commands = commands.into_iter().take(REGIONS_MAX).collect();
+        pulse.reserve_bytes = self.vitals.reserve_bytes.load(Relaxed);
         pulse
     }
 }

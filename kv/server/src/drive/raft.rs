@@ -40,7 +40,7 @@ use super::apply;
 use super::inbox::{Detail, Event, Inbox, Inspection, deliver};
 use super::metrics::ClusterMetrics;
 use super::open::{Opened, native_address};
-use super::pulse::{Ailments, Pulses};
+use super::pulse::{Pulses, Vitals};
 use super::roster::Roster;
 use super::scheduled;
 use super::scrub::Scrubber;
@@ -89,7 +89,7 @@ fn report(
     requests: mpsc::UnboundedReceiver<proto::scheduler::Request>,
     inbox: &Arc<Inbox>,
     (peers, gossip): (&Arc<Peers<Packet>>, &Arc<peer::Gossip>),
-    ailments: &Arc<Ailments>,
+    vitals: &Arc<Vitals>,
     halt: &Arc<Halt>,
 ) -> impl Future<Output = ()> + Send + use<> {
     let link = Link::new(config.scheduler.0.clone(), config.client_options())
@@ -104,7 +104,7 @@ fn report(
         (Arc::clone(peers), Arc::clone(gossip)),
         (roster, config.path.clone()),
     );
-    let pulses = Pulses::new(config, Arc::clone(peers), Arc::clone(ailments)).run(Arc::clone(halt));
+    let pulses = Pulses::new(config, Arc::clone(peers), Arc::clone(vitals)).run(Arc::clone(halt));
     async move {
         tokio::join!(requests, pulses);
     }
@@ -172,9 +172,9 @@ impl Cluster {
         let (tasks, tasks_out) = mpsc::unbounded_channel();
         let (writes, writes_out) = mpsc::unbounded_channel();
         let (scheduler, scheduler_out) = mpsc::unbounded_channel();
-        let ailments = Arc::<Ailments>::default();
+        let vitals = Arc::<Vitals>::default();
         let Surroundings { pool, clock, halt, metrics: server_metrics } = surroundings;
-        let report = report(config, scheduler_out, &inbox, (&peers, &gossip), &ailments, &halt);
+        let report = report(config, scheduler_out, &inbox, (&peers, &gossip), &vitals, &halt);
         let tick = config.raft_tick.0;
         let parts = Parts {
             node,
@@ -198,7 +198,7 @@ impl Cluster {
             log_scrub: Arc::default(),
             data_scrub: Arc::default(),
             server_metrics,
-            ailments,
+            vitals,
         };
         let queues = (parts.tasks.downgrade(), tasks_out, writes_out);
         let raft = RaftThread::new(parts);

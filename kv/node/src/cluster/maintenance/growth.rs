@@ -5,9 +5,11 @@
 //!                                                             with ids from the scheduler
 //! ```
 //!
-//! Only leaders measure, one region at a time. A region is *due* once the applied entries may have changed its size by an
-//! eighth: then a large one is measured a tick, or many small ones. Any other change makes it *stale*, and stale regions
-//! take turns at a low rate. The size of a removed range is not known: it makes a region due unless the last ones were small.
+//! Only leaders measure, one region at a time. A region is *due* once the applied entries may have doubled it, taken it to
+//! the limit, or shrunk it by an eighth: then a large one is measured a tick, or many small ones. Any other change makes it
+//! *stale*, and stale regions take turns at a low rate. The size of a removed range is not known: it makes a region due unless
+//! the last ones were small. A region that is *inherited* from another leader follows those that are due, at a limited rate:
+//! a store takes over thousands just when the cluster has lost one, and the scheduler knows their sizes unless it is new.
 //! New ids are allocated in advance, so that a split need not wait for them.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -27,13 +29,13 @@ use crate::cluster::shards::Shards;
 use crate::raw::measure::{MeasureTask, Measured, RegionLimits};
 use crate::ready::{Notice, Work};
 
-/// Part of its size by which a region may change before it is due: an eighth.
+/// Part of its size that a region may lose, and part of the limit that it may gain in any case, before it is due.
 const CHANGE_PART: u64 = 8;
 
 /// Removed keys that do not make a region due, however small it is.
 const REMOVED_KEYS_MIN: u64 = 64;
 
-/// Bytes of due regions after which measuring pauses until the next tick.
+/// Bytes of due regions after which measuring pauses until the next tick. Inherited ones get as much on average.
 const TICK_BYTES: u64 = 1 << 20;
 
 /// Bytes of stale regions that are measured a tick, on average.
@@ -64,6 +66,11 @@ pub(super) struct Growth {
     due: BTreeSet<RegionId>,
     /// The due region that was measured last. The others follow in the order of their ids, in a circle.
     last_due: RegionId,
+    /// Regions that another store has led since this one last did.
+    followed: BTreeSet<RegionId>,
+    inherited: BTreeSet<RegionId>,
+    /// Bytes that were measured beyond the credit of past ticks. Inherited regions wait until they are paid off.
+    debt: u64,
     /// Stale regions, in the order of their first change.
     stale: VecDeque<RegionId>,
     /// Tick before which no stale region is measured.
@@ -73,6 +80,8 @@ pub(super) struct Growth {
     /// Regions that are to be split in any case.
     wanted: BTreeSet<RegionId>,
     is_measuring: bool,
+    /// Whether the region that is being measured is inherited.
+    is_paced: bool,
     /// Bytes that may still be measured in this tick.
     credit: u64,
     /// Ids that were never used.
@@ -112,11 +121,15 @@ impl Growth {
             sizes: BTreeMap::new(),
             due: BTreeSet::new(),
             last_due: RegionId(0),
+            followed: BTreeSet::new(),
+            inherited: BTreeSet::new(),
+            debt: 0,
             stale: VecDeque::new(),
             stale_not_before: 0,
             last_stale: None,
             wanted: BTreeSet::new(),
             is_measuring: false,
+            is_paced: false,
             credit: 0,
             ids: 0..0,
             ids_needed: 0,
@@ -129,7 +142,8 @@ impl Growth {
         size.written += written.bytes;
         size.unmeasured += written;
         let Written { bytes, puts, deletes, ranges, .. } = size.unmeasured;
-        let has_grown = bytes * CHANGE_PART >= limits.bytes || puts * CHANGE_PART >= limits.keys;
+        let has_grown = bytes >= growth_allowed(size.bytes, limits.bytes)
+            || puts >= growth_allowed(size.keys, limits.keys);
         // A queue deletes what it has just put.
         let has_shrunk = ranges > 0 && !size.has_small_ranges
             || deletes.saturating_sub(puts) >= REMOVED_KEYS_MIN.max(size.keys / CHANGE_PART);
@@ -148,19 +162,34 @@ impl Growth {
         match leads {
             true if !self.sizes.contains_key(&region) => {
                 self.sizes.insert(region, Size::default());
-                self.due.insert(region);
+                let is_inherited = self.followed.remove(&region);
+                if is_inherited { &mut self.inherited } else { &mut self.due }.insert(region);
             }
             true => {}
             false => {
                 self.sizes.remove(&region);
                 self.due.remove(&region);
+                self.inherited.remove(&region);
                 self.wanted.remove(&region);
             }
         }
     }
 
+    /// Records that another store leads a region.
+    pub(super) fn follows(&mut self, region: RegionId) {
+        self.followed.extend(self.limits.map(|_| region));
+    }
+
+    /// Makes the inherited regions due, since the scheduler knows no sizes.
+    pub(super) fn hurry(&mut self) {
+        self.due.append(&mut self.inherited);
+    }
+
     /// Records that the keys or members of a region have changed. Only a change of its keys makes it due.
     pub(super) fn changed(&mut self, region: RegionId, version: Option<u64>) {
+        if version.is_none() {
+            self.followed.remove(&region);
+        }
         if let Some(size) = self.sizes.get_mut(&region).filter(|it| Some(it.version) != version) {
             size.is_measured = false;
             self.due.insert(region);
@@ -206,7 +235,7 @@ impl Growth {
                 (Some(region), parts.now.ticks + pause_after(size.bytes));
             self.due.extend((size.unmeasured != Written::default()).then_some(region));
         }
-        self.credit = TICK_BYTES;
+        (self.credit, self.debt) = (TICK_BYTES, self.debt.saturating_sub(TICK_BYTES));
         self.measure_next(parts);
     }
 
@@ -214,9 +243,12 @@ impl Growth {
     fn measure_next<R>(&mut self, parts: &mut Parts<'_, R>) {
         let Some(limits) = self.limits.filter(|_| !self.is_measuring) else { return };
         let mut circle = self.due.range((Excluded(self.last_due), Unbounded)).chain(&self.due);
-        let Some(id) = self.wanted.first().or(circle.next()).copied() else { return };
-        self.due.remove(&id);
-        self.last_due = id;
+        let inherited = self.inherited.first().filter(|_| self.debt < TICK_BYTES);
+        let Some(&id) = self.wanted.first().or(circle.next()).or(inherited) else { return };
+        self.is_paced = self.inherited.remove(&id);
+        if self.due.remove(&id) {
+            self.last_due = id;
+        }
         let (must_split, regions) = (self.wanted.remove(&id), parts.shards.regions());
         let Some(region) = regions.region(id).filter(|_| regions.is_leader(id)) else {
             self.sizes.remove(&id);
@@ -256,6 +288,9 @@ impl Growth {
         }
         if self.last_stale.take_if(|it| *it == id).is_some() {
             self.stale_not_before = parts.now.ticks + pause_after(bytes);
+        }
+        if self.is_paced {
+            self.debt += bytes;
         }
         (size.bytes, size.keys, size.is_measured, size.version) =
             (bytes, keys, true, epoch.version);
@@ -308,6 +343,11 @@ impl Growth {
             peers: self.ids.by_ref().take(parent.peers.len()).map(NodeId).collect(),
         })
     }
+}
+
+/// Returns the bytes or keys that may be written to a region of a size before it is due.
+fn growth_allowed(size: u64, limit: u64) -> u64 {
+    size.min(limit.saturating_sub(size)).max(limit.div_ceil(CHANGE_PART))
 }
 
 /// Returns the ticks for which no stale region is measured after one of a size.

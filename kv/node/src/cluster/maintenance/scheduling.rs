@@ -13,9 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 use mark::mark;
 use proto::peer::{Peer, RegionId, StoreId};
-use proto::scheduler::{
-    Action, Heard, Heartbeat, Operation, RegionReport, Request, Response, Step,
-};
+use proto::scheduler::{Action, Heard, Heartbeat, RegionReport, Request, Response, Step};
 use raft::NodeId;
 use raftstore::PeerChange;
 
@@ -31,10 +29,6 @@ use crate::raw::measure::RegionLimits;
 
 /// Maximum number of ticks between two heartbeats.
 const HEARTBEAT_TICKS: u64 = 20;
-
-/// Ticks between the split of a hot region and the move of a half. In that time the scheduler hears of the split, and a
-/// move that it plans itself arrives with a later heartbeat.
-const SPREAD_TICKS: u64 = 3 * HEARTBEAT_TICKS;
 
 /// Maximum number of regions in a heartbeat.
 const REPORTS_MAX: usize = 2000;
@@ -60,7 +54,8 @@ pub(super) struct Scheduling {
     pending: BTreeMap<StoreId, BTreeSet<RegionId>>,
     /// The learners among those peers. An operator waits for each, so it is reported as soon as it may vote.
     learners: BTreeSet<(RegionId, NodeId)>,
-    hot: Option<Hot>,
+    /// A hot region, and the key at which it is to be split if the scheduler's configuration allows.
+    hot: Option<(RegionId, Bytes)>,
 }
 
 /// A request to the scheduler.
@@ -72,19 +67,8 @@ enum Sent {
     Timestamp(Vec<Leadership>),
     /// The wait of a job for the lock of a key.
     Wait(u64, Bytes),
-    /// The question whether hot regions are to be spread, for this one with its cut.
+    /// The question whether hot regions are to be split, for this one with its cut.
     Config(RegionId, Bytes),
-    /// The request to move a leader.
-    Transfer,
-}
-
-/// A hot region on its way to being spread over two stores.
-#[derive(Debug)]
-enum Hot {
-    /// It is to be split at this key, if the scheduler's configuration allows.
-    Found(RegionId, Bytes),
-    /// It was split at this key. From this tick on, another store is to lead one half.
-    Split(RegionId, Bytes, u64),
 }
 
 impl Scheduling {
@@ -113,9 +97,7 @@ impl Scheduling {
     }
 
     pub(super) fn found_hot(&mut self, hot: Option<(RegionId, Bytes)>) {
-        if let Some((region, cut)) = hot {
-            self.hot = Some(Hot::Found(region, cut));
-        }
+        self.hot = hot.or(self.hot.take());
     }
 
     /// Sends the most urgent request that is due, if none is in flight.
@@ -131,7 +113,7 @@ impl Scheduling {
         }
         self.send_heartbeat(parts, growth, room);
         self.report_wait(parts);
-        self.spread_hot(parts);
+        self.ask_about_hot(parts);
         self.request_timestamp(parts);
     }
 
@@ -213,32 +195,17 @@ impl Scheduling {
         }
     }
 
-    /// Takes the next step for a hot region. One that no other store could lead stays as it is.
-    fn spread_hot<R>(&mut self, parts: &mut Parts<'_, R>) {
-        let is_due =
-            |hot: &mut Hot| !matches!(hot, Hot::Split(.., from) if parts.now.ticks < *from);
-        let Some(hot) = self.hot.take_if(|hot| self.sent.is_none() && is_due(hot)) else { return };
-        let (Hot::Found(region, ref cut) | Hot::Split(region, ref cut, _)) = hot;
+    /// Asks whether a hot region may be split. One that no other store could lead stays as it is.
+    fn ask_about_hot<R>(&mut self, parts: &mut Parts<'_, R>) {
+        let Some((region, cut)) = self.hot.take_if(|_| self.sent.is_none()) else { return };
         let regions = parts.shards.regions();
-        // If the balance of leaders has moved a half already, a second move could bring both together again.
-        let leads_cut = regions.region_of(cut).is_some_and(|it| regions.is_leader(it.id));
-        if !regions.is_leader(region) || !leads_cut {
-            return;
+        if regions.is_leader(region)
+            && regions.region_of(&cut).is_some_and(|it| it.id == region)
+            && !successors(regions, parts.router.stores(), region).is_empty()
+        {
+            self.sent = Some(Sent::Config(region, cut));
+            parts.out.scheduler = Some(Request::Config);
         }
-        let others = successors(regions, parts.router.stores(), region);
-        // Each split of the region raises its version, so its halves go to the other stores in turn.
-        let version = regions.region(region).map_or(0, |it| it.epoch.version);
-        let Some(to) = others.iter().cycle().nth(version as usize % others.len().max(1)) else {
-            return;
-        };
-        let (sent, request) = match hot {
-            Hot::Found(_, cut) => (Sent::Config(region, cut), Request::Config),
-            Hot::Split(..) => (
-                Sent::Transfer,
-                Request::Operate(Operation::TransferLeader { region, to: to.store }),
-            ),
-        };
-        (self.sent, parts.out.scheduler) = (Some(sent), Some(request));
     }
 
     /// Describes a led region to the scheduler.
@@ -295,11 +262,10 @@ impl Scheduling {
             (Some(Sent::Config(region, cut)), Some(Response::Config(config)))
                 if config.balance_flow =>
             {
-                growth.split(parts.shards, region, vec![cut.clone()]);
-                self.hot = Some(Hot::Split(region, cut, parts.now.ticks + SPREAD_TICKS));
+                growth.split(parts.shards, region, vec![cut]);
             }
             // A lost wait is sent again with the next one, and a region that stays hot is found again.
-            (Some(Sent::Wait(..) | Sent::Config(..) | Sent::Transfer) | None, _) => {}
+            (Some(Sent::Wait(..) | Sent::Config(..)) | None, _) => {}
         }
     }
 
@@ -307,6 +273,7 @@ impl Scheduling {
         if heard.generation != self.generation {
             mark!("a new scheduler is told of all regions");
             self.generation = heard.generation;
+            growth.hurry();
             self.changed.extend(led_regions(parts.shards.regions()));
         }
         growth.take_ids(heard.first_id, heard.ids);

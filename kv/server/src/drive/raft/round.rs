@@ -29,7 +29,7 @@ use crate::clock::{Clock, running};
 use crate::drive::apply::Tasks;
 use crate::drive::inbox::{Detail, Event, Inbox, Inspection};
 use crate::drive::metrics::ClusterMetrics;
-use crate::drive::pulse::Ailments;
+use crate::drive::pulse::Vitals;
 use crate::drive::scrub::{DataScrub, LogScrub, Scrubber};
 use crate::halt::Halt;
 use crate::metrics::Metrics;
@@ -83,7 +83,7 @@ pub(super) struct Parts {
     pub(super) data_scrub: Arc<DataScrub>,
     /// Metrics of the whole server.
     pub(super) server_metrics: Arc<Metrics>,
-    pub(super) ailments: Arc<Ailments>,
+    pub(super) vitals: Arc<Vitals>,
 }
 
 /// The raft thread.
@@ -232,9 +232,7 @@ impl RaftThread {
             self.parts.node.tick();
         }
         self.next_tick += self.parts.tick * due;
-        if let Node::Raft(raft) = &self.parts.node {
-            self.parts.ailments.retain_damaged(|region| raft.store().is_data_damaged(region));
-        }
+        self.parts.vitals.update(&mut self.parts.node);
         self.is_stuck = self.is_full();
         self.chunk_credit = self.parts.snapshot_tick_bytes;
         self.read_chunks();
@@ -334,7 +332,7 @@ impl RaftThread {
         work.into_iter().for_each(|work| self.begin(work));
         for notice in ready.notices {
             notices::record(&notice, &self.parts.server_metrics.events);
-            self.parts.ailments.observe(&notice);
+            self.parts.vitals.observe(&notice);
             if matches!(notice, Notice::Damaged(..)) {
                 self.parts.metrics.data_damaged.inc();
             }

@@ -40,7 +40,7 @@ fn raft_thread(folder: &std::path::Path) -> (RaftThread, mpsc::UnboundedReceiver
         scrubber: Scrubber::new(Duration::ZERO),
         log_scrub: Arc::default(),
         data_scrub: Arc::default(),
-        ailments: Arc::default(),
+        vitals: Arc::default(),
         server_metrics: Arc::new(Metrics::new(std::iter::empty())),
     };
     (RaftThread::new(parts), applier)
