@@ -72,7 +72,10 @@ impl Store {
     /// # Errors
     /// [`Refusal::NotMember`]; [`Refusal::Empty`] if no other store would stay.
     pub fn remove(&mut self, store: StoreId) -> Result<(), Refusal> {
-        self.set_role(store, Role::Removed)
+        self.set_role(store, Role::Removed)?;
+        // That tells it from a store that has left by itself.
+        self.rumour(store, Health::Alive, Health::Dead);
+        Ok(())
     }
 
     /// Declares a store dead without waiting for the failure detector. It refutes that if it is alive.

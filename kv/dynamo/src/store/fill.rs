@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use engine::Range;
-use proto::dynamo::{Message, Ring, Role};
+use proto::dynamo::{Health, Message, Ring, Role};
 use proto::peer::StoreId;
 
 use super::Store;
@@ -74,13 +74,31 @@ impl Store {
         let answers = |store: &StoreId| self.is_alive(*store) && !silent.contains(store);
         let members = &self.local.state.members;
         for (partition, Fill { sources, former }) in &mut fills {
+            // A store that is removed while it lives has left by itself, after handing off all its data.
+            let has_left = |store: &StoreId| {
+                members
+                    .get(store)
+                    .is_some_and(|it| it.role == Role::Removed && it.health == Health::Alive)
+            };
+            if former.iter().any(has_left) {
+                former.clear();
+            }
             former.retain(|store| members.get(store).is_some_and(|it| it.role != Role::Removed));
             if former.iter().any(|store| !sources.contains_key(store)) {
                 former.clear();
             }
-            // Any other store that does not answer hands off its data when it returns.
             let replicas = self.replicas(*partition);
-            sources.retain(|it, _| answers(it) || replicas.contains(it) || former.contains(it));
+            let may_have_only_copy = |store: &StoreId| {
+                let role = members.get(store).map(|it| it.role);
+                replicas.len() == 1 && matches!(role, Some(Role::Leaving | Role::ReplacedBy(_)))
+            };
+            // Any other store that does not answer hands off its data when it returns.
+            sources.retain(|it, _| {
+                answers(it)
+                    || replicas.contains(it)
+                    || former.contains(it)
+                    || may_have_only_copy(it)
+            });
         }
         self.fills = fills;
         self.request_pages();

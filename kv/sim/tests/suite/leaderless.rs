@@ -60,6 +60,24 @@ fn all_replicas_are_replaced_by_one_plan() {
 }
 
 #[test]
+fn a_fill_does_not_wait_for_a_dead_store_once_its_fellows_have_left() {
+    let mut world = World::with(1, 3, |options| options.partitions = 64);
+    write_all(&mut world, 40);
+    (4..=6).for_each(|store| world.join(store));
+    world.until("all are known", |world| world.store(1).state().members.len() == 6);
+    (1..=3).for_each(|store| world.with_store(1, |it| it.leave(StoreId(store))).unwrap());
+    world.crash(3, None);
+    let plan = world.store(1).plan().unwrap();
+    let version = plan.ring.version;
+    world.with_store(1, |it| it.commit(plan)).unwrap();
+    for store in 4..=6 {
+        world.until("it has the ring", |world| world.store(store).state().ring.version == version);
+        world.until("it has the data", |world| world.store(store).status().incomplete == 0);
+        assert!(keys(40).all(|key| world.holders(&key).contains(&store)));
+    }
+}
+
+#[test]
 fn plans_follow_each_other_before_any_data_has_moved() {
     for seed in seeds(3) {
         let mut world = World::new(seed, 1);
@@ -237,6 +255,10 @@ fn a_fill_waits_for_a_dead_store_with_the_only_copy() {
     world.with_store(1, |it| it.commit(plan)).unwrap();
     world.pass(10 * SECOND);
     assert_eq!(world.store(1).status().incomplete, 4);
+    world.crash(1, None);
+    world.start(1);
+    world.pass(10 * SECOND);
+    assert_eq!(world.store(1).status().incomplete, 4, "also after a restart");
     world.start(2);
     world.until("it has the data", |world| world.store(1).status().incomplete == 0);
     assert!(keys(40).all(|key| world.holders(&key).contains(&1)));
