@@ -14,6 +14,7 @@
 mod cluster;
 mod finishing;
 mod options;
+mod release;
 mod requests;
 
 mod async_commit;
@@ -42,6 +43,7 @@ use crate::client::Client;
 use crate::error::{Error, Result};
 use locks::{KeepAlive, WAIT_MAX};
 use reads::Reads;
+use release::Release;
 use snapshot::Extent;
 
 pub use cluster::{Cluster, Pending};
@@ -340,9 +342,8 @@ impl Transaction {
     /// # Errors
     /// See [`Error`]. The transaction has changed nothing in any case.
     pub async fn rollback(mut self) -> Result<()> {
-        let keys = self.take_locked();
-        let txns = self.snapshot.txns().clone();
-        txns.roll_back(keys, self.start_ts()).await
+        let release = self.take_locks();
+        self.snapshot.txns().clone().release(release).await
     }
 
     /// Returns at least the time since its start; `None` without a [clock](Cluster::clock).
@@ -355,19 +356,26 @@ impl Transaction {
         self.failure.clone().map_or(Ok(()), |failure| Err(failure.into()))
     }
 
-    /// Returns the keys with pessimistic locks, once.
-    fn take_locked(&mut self) -> Vec<Bytes> {
+    /// Returns its pessimistic locks, once. None of their keys has been prewritten.
+    fn take_locks(&mut self) -> Release {
         self.keep_alive = None;
         let locked = std::mem::take(&mut self.writes).into_iter().filter(|(_, it)| it.is_locked);
-        locked.map(|(key, _)| key).collect()
+        let (keys, start_ts) = (locked.map(|(key, _)| key).collect(), self.start_ts());
+        // A request without a known outcome may have renewed a lock at a later timestamp.
+        let is_known = self.maybe_locked.is_empty() && self.refused.is_empty();
+        Release {
+            keys,
+            start_ts,
+            for_update_ts: is_known.then(|| self.for_update_ts.max(start_ts)),
+        }
     }
 }
 
 impl Drop for Transaction {
     fn drop(&mut self) {
-        let keys = self.take_locked();
-        if !keys.is_empty() {
-            self.snapshot.txns().roll_back_later(keys, self.start_ts());
+        let release = self.take_locks();
+        if !release.keys.is_empty() {
+            self.snapshot.txns().release_later(release);
         }
     }
 }

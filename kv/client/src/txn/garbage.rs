@@ -1,5 +1,6 @@
 //! Garbage collection of obsolete versions.
 
+use std::ops::Range;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 use bytes::Bytes;
@@ -27,36 +28,42 @@ impl Transactions {
         let service = ServiceSafePoint::COLLECTOR.to_owned();
         let held = ServiceSafePoint { service, safe_point, ttl_ms: u64::MAX };
         let safe_point = self.safe_point(Request::HoldSafePoint(held)).await?;
+        self.resolve_all(safe_point).await?;
         self.collect((Bytes::new(), None), safe_point).await.map(|()| safe_point)
     }
 
-    /// Removes the keys from `start` to before `end` with all their versions, without writing a version for each. No
-    /// transaction that begins at `unused_since` or later may use them. Returns `false`, and removes nothing, until the safe
-    /// point has reached that timestamp.
+    /// Removes ranges of keys with all their versions, without writing a version for each. Each has a timestamp: no transaction
+    /// that begins then or later may use its keys. Returns for each whether it is removed, which waits until the safe point has
+    /// reached its timestamp.
     ///
     /// # Errors
     /// See [`Error`]. It needs the permissions of an administrator, and can be repeated at any time.
-    pub async fn destroy_unused(
-        &self,
-        start: Bytes,
-        end: Bytes,
-        unused_since: Timestamp,
-    ) -> Result<bool> {
-        if self.safe_point(Request::SafePoints).await? < unused_since {
-            return Ok(false);
+    pub async fn destroy_unused(&self, ranges: &[(Range<Bytes>, Timestamp)]) -> Result<Vec<bool>> {
+        let safe_point = self.safe_point(Request::SafePoints).await?;
+        let due = || ranges.iter().filter(|(_, unused_since)| *unused_since <= safe_point);
+        if let Some(latest) = due().map(|(_, unused_since)| *unused_since).max() {
+            self.resolve_all(latest).await?;
+            // From then on their regions refuse older transactions, which would otherwise find the keys absent.
+            for (Range { start, end }, unused_since) in due() {
+                self.collect((start.clone(), Some(end.clone())), *unused_since).await?;
+            }
+            // One of them may have committed its primary key there meanwhile.
+            self.resolve_all(latest).await?;
+            for (range, _) in due() {
+                self.destroy(range.clone()).await?;
+            }
         }
-        // From then on its regions refuse older transactions, which would otherwise find the keys absent.
-        self.collect((start.clone(), Some(end.clone())), unused_since).await?;
-        // One of them may have committed its primary key here meanwhile.
-        self.resolve_all(unused_since).await?;
-        let mut start = start;
+        Ok(ranges.iter().map(|(_, unused_since)| *unused_since <= safe_point).collect())
+    }
+
+    async fn destroy(&self, Range { mut start, end }: Range<Bytes>) -> Result<()> {
         while start < end {
             let next = self.end_of_piece(&start, &end).await?;
             let part = |start| Write::DestroyRange { start, end: Some(next.clone()) };
             self.step_through(start, part).await?;
             start = next;
         }
-        Ok(true)
+        Ok(())
     }
 
     /// Returns the key after the first [`PIECE_KEYS`] keys of a range, or fewer. Once collected, each has one version.
@@ -84,10 +91,9 @@ impl Transactions {
         }
     }
 
-    /// Removes the old versions of a range.
+    /// Removes the old versions of a range. The locks of all keys must be resolved first, since the records that decide their
+    /// outcome may be among those.
     async fn collect(&self, range: Span, safe_point: Timestamp) -> Result<()> {
-        // Resolve locks first: the records that decide their outcome may be collected.
-        self.resolve_all(safe_point).await?;
         let collect = |(start, end): Span| {
             self.step_through(start, move |start| Write::CollectGarbage {
                 start,

@@ -5,7 +5,7 @@ use futures_util::future::join_all;
 use proto::txn::{Mutation, Op, Prewrite, Timestamp, Write};
 
 use super::commit::parts;
-use super::locks::{KeepAlive, STEP_KEYS};
+use super::locks::{KeepAlive, STEP_KEYS, validating};
 use super::{Lease, Transaction};
 use crate::error::{Error, Result};
 
@@ -68,7 +68,10 @@ impl LargeCommit {
         for mutation in &mut mutations {
             mutation.is_locked = txn.writes.remove(&mutation.key).is_some_and(|it| it.needs_lock);
         }
-        let common = Prewrite { primary, start_ts, for_update_ts, ..Prewrite::default() };
+        let mut common = Prewrite { primary, start_ts, for_update_ts, ..Prewrite::default() };
+        if txn.reads.as_ref().is_some_and(|it| !it.is_empty()) {
+            common.min_commit_ts = validating(start_ts, for_update_ts);
+        }
         // The other locks live as long as that of the primary is renewed.
         let (leading, others) = mutations.split_at(is_first.into());
         for batch in [leading, others] {

@@ -332,25 +332,6 @@ impl Transactions {
             _ => Err(unexpected()),
         }
     }
-
-    /// Removes the locks of a transaction on some keys.
-    pub(super) async fn roll_back(&self, keys: Vec<Bytes>, start_ts: Timestamp) -> Result<()> {
-        for keys in keys.chunks(STEP_KEYS) {
-            match self.step(Write::Rollback { keys: keys.to_vec(), start_ts }).await? {
-                Response::Done => {}
-                Response::Failed(errors) => return Err(failed(errors)),
-                _ => return Err(unexpected()),
-            }
-        }
-        Ok(())
-    }
-
-    /// Removes the locks in the background.
-    pub(super) fn roll_back_later(&self, keys: Vec<Bytes>, start_ts: Timestamp) {
-        let txns = self.clone();
-        // If it fails, the locks expire.
-        self.cluster.spawn(Box::pin(async move { drop(txns.roll_back(keys, start_ts).await) }));
-    }
 }
 
 /// Renews the locks of a transaction until it is dropped.

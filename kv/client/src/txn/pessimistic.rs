@@ -315,7 +315,7 @@ impl Transaction {
         match Box::pin(txns.resolve(errors, patience)).await {
             Err(Error::Conflict { source: deadlock @ KeyError::Deadlock { .. } }) => {
                 // The others of the cycle must not have to wait until the caller drops it.
-                txns.roll_back_later(self.take_locked(), self.start_ts());
+                txns.release_later(self.take_locks());
                 Err(self.failure.insert(deadlock).clone().into())
             }
             resolved => resolved,

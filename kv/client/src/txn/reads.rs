@@ -44,6 +44,11 @@ impl Reads {
         self.0.lock().scans.push((extent, pairs));
     }
 
+    pub(super) fn is_empty(&self) -> bool {
+        let reads = self.0.lock();
+        reads.values.is_empty() && reads.scans.is_empty()
+    }
+
     /// Returns the reads without those of some keys; `None` if no others are left.
     pub(super) fn without(self, is_checked: impl Fn(&Bytes) -> bool) -> Option<ReadSet> {
         let mut reads = self.0.into_inner();

@@ -306,22 +306,27 @@ async fn the_late_copy_of_a_refused_request_hides_no_conflict() {
 /// Each reader that passed its lock would send the commit back to a later timestamp, at which it has to read again.
 #[tokio::test(start_paused = true)]
 async fn readers_of_its_keys_do_not_starve_a_serializable_commit() {
-    let table = Table::new(Isolation::Serializable).await;
-    let mut one = table.begin().await;
-    for start in 100..150 {
-        assert_eq!(one.scan(format!("y{start}"), Some("z".into()), 1).await.unwrap(), []);
-    }
-    one.put("1", "11");
-    one.put("2", "21");
-    let readers = async {
-        loop {
-            let values = table.values().await;
-            assert!(values == ["10", "20"] || values == ["11", "21"], "{values:?}");
+    for is_large in [false, true] {
+        let table = Table::new(Isolation::Serializable).await;
+        let mut one = table.begin().await;
+        for start in 100..150 {
+            assert_eq!(one.scan(format!("y{start}"), Some("z".into()), 1).await.unwrap(), []);
         }
-    };
-    tokio::select! {
-        committed = one.commit() => drop(committed.unwrap()),
-        () = readers => {}
+        one.put("1", "11");
+        one.put("2", "21");
+        let readers = async {
+            loop {
+                let values = table.values().await;
+                assert!(values == ["10", "20"] || values == ["11", "21"], "{values:?}");
+            }
+        };
+        let commit = async {
+            if is_large { one.into_large_commit().commit(None).await } else { one.commit().await }
+        };
+        tokio::select! {
+            committed = commit => drop(committed.unwrap()),
+            () = readers => {}
+        }
+        assert_eq!(table.values().await, ["11", "21"]);
     }
-    assert_eq!(table.values().await, ["11", "21"]);
 }

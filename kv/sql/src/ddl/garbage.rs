@@ -37,16 +37,14 @@ impl Garbage {
         }
         let Some(_ownership) = editor.try_own(OWNER)? else { return Ok(()) };
         editor.store.outlast_leases(None)?;
+        let mut large = Vec::new();
         for prefix in &catalog.garbage {
-            let is_removed = match self.awaited_safe_point(editor, prefix)? {
-                Some(unused_since) => destroy(editor, prefix, unused_since)?,
-                None => delete(editor, prefix).map(|()| true)?,
-            };
-            if is_removed {
-                editor.change(|_, edit| edit.remove(&Object::Garbage(prefix.clone())))?;
+            match self.awaited_safe_point(editor, prefix)? {
+                Some(unused_since) => large.push((&prefix[..], unused_since)),
+                None => delete(editor, prefix)?,
             }
         }
-        Ok(())
+        if large.is_empty() { Ok(()) } else { destroy(editor, &large) }
     }
 
     /// Returns the safe point for which the keys with a prefix wait; `None` if they are few.
@@ -74,20 +72,33 @@ fn is_large(editor: &Editor<'_>, prefix: &[u8]) -> Result<bool> {
     Ok(false)
 }
 
+/// Deletes the keys with a prefix in transactions, and then its entry in the catalog.
 fn delete(editor: &Editor<'_>, prefix: &[u8]) -> Result<()> {
     in_batches(editor, prefix.to_vec(), |txn, pairs| {
         pairs.into_iter().try_for_each(|(key, _)| txn.set(key, None))
-    })
+    })?;
+    forget(editor, prefix)
 }
 
-/// Removes the keys with a prefix if the safe point allows it. Returns whether it has.
-fn destroy(editor: &Editor<'_>, prefix: &[u8], unused_since: Timestamp) -> Result<bool> {
-    let KeyRange { start, end } = KeyRange::with_prefix(prefix.to_vec());
-    let destroyed = editor.store.txns.destroy_unused(start.into(), end.into(), unused_since);
-    match editor.store.wait(&editor.options.interrupt, destroyed)? {
+/// Removes the prefixes for which the safe point allows it. They go together, since all regions are searched for locks first.
+fn destroy(editor: &Editor<'_>, prefixes: &[(&[u8], Timestamp)]) -> Result<()> {
+    let range = |&(prefix, unused_since): &(&[u8], Timestamp)| {
+        let KeyRange { start, end } = KeyRange::with_prefix(prefix.to_vec());
+        (start.into()..end.into(), unused_since)
+    };
+    let ranges: Vec<_> = prefixes.iter().map(range).collect();
+    let mut prefixes = prefixes.iter().map(|(prefix, _)| *prefix);
+    match editor.store.wait(&editor.options.interrupt, editor.store.txns.destroy_unused(&ranges))? {
         Err(client::Error::Rejected(it)) if it.code == ErrorCode::PermissionDenied => {
-            delete(editor, prefix).map(|()| true)
+            prefixes.try_for_each(|prefix| delete(editor, prefix))
         }
-        result => Ok(result?),
+        result => {
+            let mut removed = prefixes.zip(result?).filter(|(_, is_removed)| *is_removed);
+            removed.try_for_each(|(prefix, _)| forget(editor, prefix))
+        }
     }
+}
+
+fn forget(editor: &Editor<'_>, prefix: &[u8]) -> Result<()> {
+    editor.change(|_, edit| edit.remove(&Object::Garbage(prefix.to_vec())))
 }

@@ -242,6 +242,20 @@ fn a_row_that_is_only_locked_is_written_again_now_and_then() {
     assert_eq!(world.counters(), "0,0,0");
 }
 
+/// Every later read of the row would step over them.
+#[test]
+fn locks_that_are_rolled_back_leave_no_records() {
+    let mut world = World::new();
+    let mut session = world.server.connect();
+    execute(&mut session, "BEGIN; SELECT * FROM t WHERE id IN (1, 9) FOR UPDATE; ROLLBACK")
+        .unwrap();
+    execute(&mut session, &format!("BEGIN; {INCREMENT}; ROLLBACK")).unwrap();
+    let leaves_none =
+        |it: &Write| matches!(it, Write::PessimisticLock(_) | Write::PessimisticRollback { .. });
+    assert!(world.writes.lock().iter().all(leaves_none), "{:?}", world.writes.lock());
+    assert_eq!(world.counters(), "0,0,0");
+}
+
 #[test]
 fn children_of_one_parent_meet_no_conflicts_in_the_stores() {
     let mut world = World::new();

@@ -308,6 +308,32 @@ fn a_large_table_is_removed_as_a_range_once_the_safe_point_has_passed_its_reader
     assert_eq!(*writes.lock(), ["collect", "destroy", "destroy", "destroy", "commit"]);
 }
 
+/// Each search asks every region of the cluster.
+#[test]
+fn large_tables_that_are_dropped_together_share_the_searches_for_locks() {
+    let searches = [1, 3].map(|tables| {
+        let ((stores, mut session), searches) = (filled(9), Arc::new(Mutex::new(0)));
+        let seen = searches.clone();
+        let server = stores.server(Options::default(), move |event| {
+            let is_search =
+                matches!(event, Event::Send(Request::TxnRead(proto::txn::Read::ScanLocks { .. })));
+            *seen.lock() += usize::from(is_search);
+            true
+        });
+        let keys = stores.table_keys();
+        let fill =
+            "CREATE TABLE u (pad LONGBLOB); INSERT INTO u SELECT REPEAT('x', 1000000) FROM t";
+        (0..tables)
+            .for_each(|_| _ = execute(&mut session, &format!("{fill}; DROP TABLE u")).unwrap());
+        stores.advance(1000);
+        stores.advance_safe_point();
+        server.clean_up().unwrap();
+        assert_eq!(stores.table_keys(), keys);
+        *searches.lock()
+    });
+    assert!(searches[0] > 0 && searches[0] == searches[1], "{searches:?}");
+}
+
 /// Both rows get new handles between the scan of the backfill and its batch, which then skips them as stale.
 #[test]
 fn twins_that_change_their_primary_keys_do_not_escape_a_unique_backfill() {

@@ -193,7 +193,9 @@ impl Deferred {
 /// Returns the keys on which a step does not need the pessimistic lock of its transaction, and leaves none.
 fn replaced_keys(step: &Step) -> BTreeSet<&Bytes> {
     match step {
-        Step::Rollback { keys, .. } => keys.iter().collect(),
+        Step::Rollback { keys, .. } | Step::PessimisticRollback { keys, .. } => {
+            keys.iter().collect()
+        }
         Step::Prewrite(prewrite) => {
             let needs_lock = |it: &&Mutation| it.is_locked || it.op == Op::CheckNotExists;
             let mut keys: BTreeSet<&Bytes> = prewrite.mutations.iter().map(|it| &it.key).collect();
@@ -210,7 +212,11 @@ fn replaced_keys(step: &Step) -> BTreeSet<&Bytes> {
 /// must not have accepted one.
 fn may_replace(step: &Step, lock: &PessimisticLock) -> bool {
     step.start_ts() == lock.start_ts
-        && (matches!(step, Step::Rollback { .. }) || lock.for_update_ts <= lock.start_ts)
+        && match step {
+            Step::Rollback { .. } => true,
+            Step::PessimisticRollback { for_update_ts, .. } => lock.for_update_ts <= *for_update_ts,
+            _ => lock.for_update_ts <= lock.start_ts,
+        }
 }
 
 fn size_bytes(request: &PessimisticLock) -> usize {
