@@ -27,6 +27,9 @@ pub struct Discovery {
     local: Arc<RwLock<HashMap<runtime::Id, LocalClient>>>,
 }
 
+/// Maximum number of addresses that a client takes.
+const SEEDS_MAX: usize = 64;
+
 /// The addresses of a client, and the client once it is connected.
 type LocalClient = (String, Option<Client>);
 
@@ -151,6 +154,26 @@ async fn store_addresses(scheduler: &Client) -> Result<String> {
     else {
         return Err(Error::Invalid("the server does not list the stores of a cluster".to_owned()));
     };
-    let members = stores.into_iter().filter(|it| it.state != StoreState::Tombstone);
-    Ok(members.filter_map(|it| it.addresses.native).collect::<Vec<_>>().join(","))
+    Ok(seeds(stores.into_iter().filter_map(|it| Some((it.state, it.addresses.native?)))))
+}
+
+/// Returns the addresses with which a client begins. It learns those of other stores with the leaders of its keys.
+fn seeds(stores: impl Iterator<Item = (StoreState, String)>) -> String {
+    let mut members: Vec<_> = stores.filter(|it| it.0 != StoreState::Tombstone).collect();
+    if members.len() > SEEDS_MAX {
+        members.sort_by_key(|it| it.0 == StoreState::Down);
+    }
+    members.into_iter().take(SEEDS_MAX).map(|it| it.1).collect::<Vec<_>>().join(",")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_large_cluster_has_no_more_seeds_than_a_client_takes() {
+        let state = |at| if at < 10 { StoreState::Down } else { StoreState::Up };
+        let seeds = seeds((0..100).map(|at| (state(at), format!("store-{at}:1"))));
+        assert!(seeds.starts_with("store-10:1,") && seeds.ends_with(",store-73:1"), "{seeds}");
+    }
 }
