@@ -51,6 +51,11 @@ pub(crate) enum Plan {
         defaults: Vec<Expr>,
     },
     Scan(Scan),
+    /// The rows of a common table expression that draws random values, computed once for its several references.
+    Shared {
+        rows: Arc<Subquery>,
+        slots: Vec<Slot>,
+    },
     /// The rows of several scans of one table, each once.
     Merge(Vec<Scan>),
     /// Runs `right` for each row of `left`.
@@ -219,9 +224,11 @@ impl Plan {
     /// Returns the plans whose rows it takes.
     pub(crate) fn inputs(&self) -> impl Iterator<Item = &Plan> {
         let inputs = match self {
-            Plan::Values { .. } | Plan::File { .. } | Plan::Scan(_) | Plan::Merge(_) => {
-                [None, None]
-            }
+            Plan::Values { .. }
+            | Plan::File { .. }
+            | Plan::Shared { .. }
+            | Plan::Scan(_)
+            | Plan::Merge(_) => [None, None],
             Plan::Join { left, right }
             | Plan::Set { left, right, .. }
             | Plan::Recursive { anchor: left, step: right, .. } => [Some(left), Some(right)],

@@ -17,6 +17,7 @@ mod order;
 mod overload;
 mod pattern;
 mod quotient;
+mod renumbering;
 mod reuse;
 mod safe_updates;
 mod scope;
@@ -43,6 +44,7 @@ mod source;
 mod subquery;
 mod upsert;
 mod view;
+mod volatile;
 mod window;
 mod write;
 mod zone;
@@ -57,7 +59,7 @@ use crate::datum::{Collation, Type, Value, Zone};
 use crate::error::{Result, bail};
 use crate::mode::SqlMode;
 use crate::plan::{Expr, Field, Slot, TableRef};
-use crate::syntax::ast::Strength;
+use crate::syntax::ast::{Cte, Strength};
 use destination::Destination;
 use scope::{CteEntry, Scope};
 
@@ -132,6 +134,11 @@ pub(crate) struct Planner<'a> {
     destination: Destination,
     /// The number of calls of `RAND` and the like so far, except those in rows that are computed only once.
     random_calls: usize,
+    /// The number of all such calls, except those in shared rows.
+    draws: usize,
+    /// The common table expressions whose references share their rows, and those that have turned out to need that.
+    shared_ctes: Vec<Arc<Cte>>,
+    redrawn_ctes: Vec<Arc<Cte>>,
     /// The slots of the recursive tables that were named so far, within the steps that are being planned.
     recursive_reads: Vec<Slot>,
     depth: usize,
@@ -161,6 +168,9 @@ impl<'a> Planner<'a> {
             expansion: None,
             destination: Destination::Query,
             random_calls: 0,
+            draws: 0,
+            shared_ctes: Vec::new(),
+            redrawn_ctes: Vec::new(),
             recursive_reads: Vec::new(),
             depth: 0,
             nodes: 0,

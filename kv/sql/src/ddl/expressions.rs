@@ -59,12 +59,12 @@ impl Ddl<'_> {
         let (initial, needs_rebuild) = match &column.default {
             Some(text) => {
                 let dependencies = Dependencies::new(false);
-                let default =
-                    Planner::new(Environment { dependencies: &dependencies, ..self.environment })
-                        .constant_for(column, text)?;
+                let mut planner =
+                    Planner::new(Environment { dependencies: &dependencies, ..self.environment });
+                let default = planner.constant_for(column, text)?;
                 let is_constant = default.as_constant().is_some() && !dependencies.is_transient();
                 resources.zone = if is_constant && !is_stated { Zone::UTC } else { resources.zone };
-                let mut executor = Executor::new(resources, None, 0);
+                let mut executor = Executor::new(resources, None, planner.slots);
                 let value = executor.eval(&default)?;
                 let converted = executor
                     .convert(&value, column, 1)

@@ -48,6 +48,9 @@ impl Executor<'_> {
         let (title, left, right) = match plan {
             Plan::Values { rows, .. } => return Ok(vec![format!("Values: {} rows", rows.len())]),
             Plan::File { .. } => return Ok(vec!["Lines of a file".to_owned()]),
+            Plan::Shared { rows, .. } => {
+                return Ok(tree("Computed once", self.lines(&rows.query.plan, profile)?));
+            }
             Plan::Scan(scan) => return self.scan_lines(scan),
             Plan::Merge(scans) => {
                 let lines =

@@ -25,6 +25,13 @@ impl<'a> Executor<'a> {
             Plan::File { format, slots, defaults } => {
                 self.read_file(format, slots, defaults, consume)
             }
+            Plan::Shared { rows, slots } => {
+                let table = self.rows_of(rows, &[])?;
+                self.each(table.all(), |executor, row| {
+                    executor.restore(slots, &row?);
+                    consume(executor)
+                })
+            }
             Plan::Scan(scan) => self.scan(scan, consume),
             Plan::Merge(scans) => self.merge(scans, consume),
             Plan::Join { left, right } => self.join(left, right, consume),

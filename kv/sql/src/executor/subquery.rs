@@ -52,7 +52,7 @@ impl Executor<'_> {
     }
 
     /// Returns the rows of a subquery, under their values in the `keyed` columns.
-    fn rows_of(
+    pub(super) fn rows_of(
         &mut self,
         Subquery { query, test, outer, is_volatile, probes, .. }: &Subquery,
         keyed: &[usize],
@@ -67,7 +67,7 @@ impl Executor<'_> {
             Test::Exists => Size::InMemory(1),
             Test::Scalar => Size::InMemory(2),
             Test::Any(_) if probes.is_some() || keyed.is_empty() => Size::InMemory(usize::MAX),
-            Test::Any(_) => Size::Any,
+            Test::Any(_) | Test::Rows => Size::Any,
         };
         let table = self.build(&query.plan, &keys, slots_of(&query.fields), outer, size);
         if table.as_ref().is_err_and(|it| it.kind == Kind::OutOfMemory) {
@@ -135,6 +135,7 @@ impl Executor<'_> {
             }
             Test::Scalar => return Ok(all.next().transpose()?.map(|row| row[0].clone()).into()),
             Test::Any(comparison) => comparison,
+            Test::Rows => unreachable!("no expression has such a subquery"),
         };
         let is_sorted = subquery.outer.is_empty()
             && matches!(row, [operand] if is_ordered_alike(&operand.ty(), &query.fields[0].ty));

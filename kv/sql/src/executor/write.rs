@@ -59,7 +59,7 @@ impl Executor<'_> {
             changes.rows += 1;
             match executor.assigned(&targets[at], &old, changes.rows) {
                 Err(error) if is_of_value(error.kind) => invalid = Some(error),
-                new => found.add(Vec::new(), pack(at, [old, new?]))?,
+                new => found.add(table_order(at), pack(at, [old, new?]))?,
             }
             Ok(())
         })?;
@@ -109,7 +109,7 @@ impl Executor<'_> {
         targets.iter().try_for_each(|it| self.will_write(&it.table, ignore))?;
         let (sources, mut changes): (Vec<_>, _) = (targets.iter().collect(), Changes::default());
         let mut found = self.find(rows, &sources, &[], |_, at, row, found| {
-            found.add(Vec::new(), pack(at, [row]))
+            found.add(table_order(at), pack(at, [row]))
         })?;
         loop {
             let batch: Vec<(usize, [Row; 1])> =
@@ -342,6 +342,12 @@ fn is_of_value(kind: Kind) -> bool {
         Truncated,
     ]
     .contains(&kind)
+}
+
+/// Returns the sort key of the rows of the table at a position. As in MySQL, the first table is written before the others, so
+/// one statement can remove children and their parent.
+fn table_order(at: usize) -> Vec<u8> {
+    if at == 0 { Vec::new() } else { at.to_be_bytes().to_vec() }
 }
 
 /// Turns versions of a row into one list: for each its values and its key, and then the position of their table.

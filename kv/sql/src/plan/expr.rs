@@ -74,6 +74,8 @@ pub(crate) enum Test {
     Scalar,
     Exists,
     Any(Comparison),
+    /// They do not: they are those of [`Plan::Shared`](super::Plan::Shared).
+    Rows,
 }
 
 impl Subquery {

@@ -38,6 +38,7 @@ impl Plan {
                 }
                 Plan::Values { slots, .. }
                 | Plan::File { slots, .. }
+                | Plan::Shared { slots, .. }
                 | Plan::Set { slots, .. }
                 | Plan::Recursive { slots, .. } => filled.extend(slots),
                 Plan::Scan(scan) => filled.extend(of_scan(scan)),
@@ -120,6 +121,7 @@ impl Usage {
         match plan {
             Plan::Values { rows, slots: _ } => self.exprs(rows.iter().flatten()),
             Plan::File { defaults, .. } => self.exprs(defaults),
+            Plan::Shared { rows, .. } => self.subquery(rows),
             Plan::Scan(scan) => self.scan(scan),
             Plan::Merge(scans) => {
                 for scan in scans {

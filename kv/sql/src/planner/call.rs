@@ -66,7 +66,8 @@ impl Planner<'_> {
             });
         }
         if let Some(function) = Function::named(name) {
-            self.random_calls += usize::from(function.is_volatile() && !function.needs_session());
+            let draws = usize::from(function.is_volatile() && !function.needs_session());
+            (self.random_calls, self.draws) = (self.random_calls + draws, self.draws + draws);
             self.date_arguments(function, &mut arguments)?;
         }
         Ok(match self.scalar(name, arguments)? {

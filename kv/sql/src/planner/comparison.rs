@@ -159,7 +159,9 @@ impl Rule {
         let has = |test: fn(&Type) -> bool| test(&own) || items.iter().any(|it| test(&it.ty()));
         let is_number = |it: &&Expr| it.ty().is_number();
         let are_constant = || items.iter().all(|it| folding::is_constant(it));
-        let is_uniform = items.iter().all(is_number) || !items.iter().any(is_number);
+        let is_uniform =
+            items.iter().all(|it| is_number(it) || own.is_number() && it.ty() == Type::Null)
+                || !items.iter().any(is_number);
         match () {
             _ if has(|it| *it == Type::Json) => Rule::Operator,
             _ if has(Type::is_moment) && !has(Type::is_number) => Rule::Dates,

@@ -107,13 +107,22 @@ impl Planner<'_> {
             }
             ast::Expr::Compare(comparison, pair) => self.comparison(*comparison, pair.each_ref()),
             ast::Expr::Arithmetic(operator, sources) => self.arithmetic(*operator, sources),
-            ast::Expr::Between(parts) => self.between(parts),
+            ast::Expr::Between(parts) => {
+                self.with_operand(&parts[0], |it, row| it.between(row, [&parts[1], &parts[2]]))
+            }
             ast::Expr::In(operand, list) if let [only] = &list[..] => {
                 self.comparison(Comparison::Eq, [operand, only])
             }
-            ast::Expr::In(operand, list) => self.membership(operand, list),
+            ast::Expr::In(operand, list) => {
+                self.with_operand(operand, |it, row| it.membership(row, list))
+            }
             ast::Expr::Case { operand, branches, otherwise } => {
-                self.branches(branches.len(), |it| it.case(operand.as_deref(), branches, otherwise))
+                self.branches(branches.len(), |it| match operand {
+                    Some(operand) => {
+                        it.with_operand(operand, |it, row| it.case(Some(row), branches, otherwise))
+                    }
+                    None => it.case(None, branches, otherwise),
+                })
             }
             ast::Expr::Cast(operand, ty) => self.cast(operand, ty),
             ast::Expr::Call(not)
@@ -241,18 +250,31 @@ impl Planner<'_> {
                 Ok(Expr::Constant(field.literal.clone().into()))
             }
             Some(found) => self.copy(&found?),
-            None => bail!(UnknownColumn, "Unknown column '{}'", path.join(".")),
+            None => match self.outer_alias(path) {
+                Some(item) => self.copy(&item),
+                None => bail!(UnknownColumn, "Unknown column '{}'", path.join(".")),
+            },
         }
+    }
+
+    /// Finds an earlier item of a select list in which the present subquery is. A volatile one would get another value, and an
+    /// aggregate or a window function may not have its value yet.
+    fn outer_alias(&self, path: &[String]) -> Option<Expr> {
+        let [name] = path else { return None };
+        self.scopes.iter().rev().skip(1).find_map(|scope| {
+            let (_, item) =
+                scope.earlier_items.iter().find(|it| it.0.eq_ignore_ascii_case(name))?;
+            (!item.is_volatile() && !scope.needs_all_rows(item)).then(|| item.clone())
+        })
     }
 
     fn case(
         &mut self,
-        operand: Option<&ast::Expr>,
+        operand: Option<Vec<Expr>>,
         branches: &[(ast::Expr, ast::Expr)],
         otherwise: &ast::Expr,
     ) -> Result<Expr> {
-        let (operand, last) =
-            (operand.map(|it| self.repeated(it)).transpose()?, self.expr(otherwise)?);
+        let last = self.expr(otherwise)?;
         let (mut conditions, mut results) = (Vec::new(), Vec::new());
         for (condition, result) in branches {
             conditions.push(match &operand {

@@ -7,7 +7,7 @@ use super::operand::{operand_columns, read};
 use super::scope::Clause;
 use super::{Planner, collation, folding};
 use crate::datum::{Context, Type, Value};
-use crate::error::{Error, Result};
+use crate::error::Result;
 use crate::plan::{Expr, search};
 use crate::syntax::ast::{self, Comparison};
 
@@ -46,17 +46,6 @@ impl Planner<'_> {
     /// Plans a row that is compared with the values of a subquery, whose quotients are rounded.
     pub(super) fn rounded_row(&mut self, expr: &ast::Expr) -> Result<Vec<Expr>> {
         self.exprs(columns(expr))
-    }
-
-    /// Plans a row that is evaluated for several comparisons.
-    pub(super) fn repeated(&mut self, expr: &ast::Expr) -> Result<Vec<Expr>> {
-        let row = self.row(expr)?;
-        if row.iter().any(Expr::is_volatile) {
-            return Err(Error::unsupported(
-                "RAND() and the like as the operand of BETWEEN, IN or CASE; select it in a derived table",
-            ));
-        }
-        Ok(row)
     }
 
     pub(super) fn compare_rows(
@@ -113,8 +102,12 @@ impl Planner<'_> {
         })
     }
 
-    pub(super) fn between(&mut self, [operand, low, high]: &[ast::Expr; 3]) -> Result<Expr> {
-        let mut parts = [self.repeated(operand)?, self.row(low)?, self.row(high)?];
+    pub(super) fn between(
+        &mut self,
+        operand: Vec<Expr>,
+        [low, high]: [&ast::Expr; 2],
+    ) -> Result<Expr> {
+        let mut parts = [operand, self.row(low)?, self.row(high)?];
         let mut rule = Rule::Operator;
         if let [[operand], [low], [high]] = parts.each_mut().map(Vec::as_mut_slice) {
             // MySQL turns equal bounds into an equation.
@@ -145,8 +138,11 @@ impl Planner<'_> {
         Ok(Expr::And(tests))
     }
 
-    pub(super) fn membership(&mut self, operand: &ast::Expr, list: &[ast::Expr]) -> Result<Expr> {
-        let mut operand = self.repeated(operand)?;
+    pub(super) fn membership(
+        &mut self,
+        mut operand: Vec<Expr>,
+        list: &[ast::Expr],
+    ) -> Result<Expr> {
         let items: Vec<Vec<Expr>> = list.iter().map(|it| self.row(it)).collect::<Result<_>>()?;
         let mut rule = Rule::Operator;
         if let [single] = &mut operand[..] {

@@ -51,7 +51,13 @@ impl Planner<'_> {
     /// Makes common table expressions visible, and returns the number of those that were before.
     pub(super) fn declare(&mut self, with: &[Arc<ast::Cte>]) -> usize {
         let (visible, scopes) = (self.ctes.len(), self.scopes.len());
-        let entries = with.iter().map(|it| CteEntry { cte: it.clone(), scopes, current_row: None });
+        let entries = with.iter().map(|it| CteEntry {
+            cte: it.clone(),
+            scopes,
+            current_row: None,
+            has_drawn: false,
+            shared: None,
+        });
         self.ctes.extend(entries);
         visible
     }

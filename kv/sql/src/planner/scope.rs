@@ -6,7 +6,7 @@ use std::sync::Arc;
 use super::zone::stored_timestamp;
 use crate::datum::Value;
 use crate::error::{Result, bail};
-use crate::plan::{AggregateCall, Expr, Field, RollupKey, Slot, WindowCall};
+use crate::plan::{AggregateCall, Expr, Field, RollupKey, Slot, Subquery, WindowCall};
 use crate::syntax::ast;
 
 /// The names of one query, and the aggregates and windows that its expressions have asked for.
@@ -15,6 +15,8 @@ pub(super) struct Scope {
     pub(super) fields: Vec<Arc<Field>>,
     /// The select list, once it is planned.
     pub(super) items: Vec<(String, Expr)>,
+    /// The items before the one that is being planned. Only its subqueries see them.
+    pub(super) earlier_items: Vec<(String, Expr)>,
     /// The slots of the columns of `GROUP BY`.
     pub(super) grouped: Vec<Slot>,
     /// The keys of `WITH ROLLUP`.
@@ -38,7 +40,7 @@ pub(super) enum Clause {
     Output,
 }
 
-/// A common table expression. It is planned anew for each reference.
+/// A common table expression. It is planned anew for each reference, unless it draws random values.
 #[derive(Clone)]
 pub(super) struct CteEntry {
     pub(super) cte: Arc<ast::Cte>,
@@ -46,6 +48,10 @@ pub(super) struct CteEntry {
     pub(super) scopes: usize,
     /// Within its own recursive step: the row from which others are derived.
     pub(super) current_row: Option<Vec<Arc<Field>>>,
+    /// Whether a reference to it has drawn random values.
+    pub(super) has_drawn: bool,
+    /// Its rows, if its references share them.
+    pub(super) shared: Option<Arc<Subquery>>,
 }
 
 impl Scope {
@@ -74,6 +80,14 @@ impl Scope {
             Ok(field) => field.map_or_else(item, |it| Ok(Some(Expr::Field(it.clone())))),
             Err(ambiguous) => item()?.map(Some).ok_or(ambiguous),
         }
+    }
+
+    /// Whether an expression reads one of its aggregates or window functions.
+    pub(super) fn needs_all_rows(&self, expr: &Expr) -> bool {
+        let (slots, aggregates) = (expr.slots(), self.aggregates.iter().map(|it| &it.result));
+        aggregates
+            .chain(self.windows.iter().map(|it| &it.result))
+            .any(|it| slots.contains(&it.slot))
     }
 
     /// Replaces an expression by the key of `WITH ROLLUP` that stands for it after grouping, if there is one.

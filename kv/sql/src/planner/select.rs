@@ -23,6 +23,7 @@ const COLUMNS_MAX: usize = 4096;
 struct Clauses {
     outputs: Vec<Arc<Field>>,
     computed: Vec<(Slot, Expr)>,
+    early: Vec<(Slot, Expr)>,
     group: Vec<Expr>,
     having: Vec<Expr>,
     order: Vec<SortKey>,
@@ -80,7 +81,7 @@ impl Planner<'_> {
         if self.environment.mode.checks_grouping {
             clauses.check_grouping(&join, &windows, is_grouped, select.is_distinct)?;
         }
-        let Clauses { outputs, computed, mut group, having, mut order } = clauses;
+        let Clauses { outputs, computed, early, mut group, having, mut order } = clauses;
         // A `TIMESTAMP` is sorted as it is stored, also if the result shows its local time.
         for SortKey { expr, .. } in &mut order {
             let item = computed.iter().find(|it| expr.as_slot() == Some(it.0));
@@ -97,6 +98,7 @@ impl Planner<'_> {
         self.locks_exclusively |= lock.is_some_and(|it| it.is_exclusive);
         let mut stages = Stages {
             join,
+            early,
             is_grouped,
             group,
             rollup,
@@ -131,8 +133,14 @@ impl Planner<'_> {
     ) -> Result<Clauses> {
         let (mut items, mut clauses) = (self.items(&select.items)?, Clauses::default());
         self.enter(Clause::Row).items.clone_from(&items);
-        for key in &select.group {
+        let (early, kept_keys) = self.keep_grouped_items(select, &mut items)?;
+        if !early.is_empty() {
+            self.enter(Clause::Row).items.clone_from(&items);
+        }
+        clauses.early = early;
+        for (key, kept) in select.group.iter().zip(kept_keys) {
             clauses.group.push(match ordinal(key, items.len())? {
+                _ if let Some(kept) = kept => kept,
                 Some(at)
                     if self
                         .enter(Clause::Row)
@@ -230,10 +238,14 @@ impl Planner<'_> {
                     }
                 }
             }
+            if let ast::Item::Named(.., true) = item {
+                self.enter(Clause::Output).earlier_items.extend(planned.last().cloned());
+            }
             if planned.len() > COLUMNS_MAX {
                 bail!(TooComplex, "A query can have at most {COLUMNS_MAX} columns");
             }
         }
+        self.enter(Clause::Output).earlier_items.clear();
         Ok(planned)
     }
 }

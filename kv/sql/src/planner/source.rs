@@ -88,23 +88,39 @@ impl Planner<'_> {
         })
     }
 
-    fn named(&mut self, name: &ast::TableName, alias: &str) -> Result<Rows> {
-        if let Some(at) =
-            self.ctes.iter().rposition(|it| name.database.is_none() && it.cte.name == name.table)
-        {
-            let entry = self.ctes[at].clone();
-            if let Some(row) = &entry.current_row {
-                return self.current_row(&entry, row, alias);
-            }
-            let is_select = matches!(entry.cte.query.body, ast::Body::Select(_));
-            if !self.scopes.is_empty() || entry.cte.is_recursive && !is_select {
-                return self.opaque(alias, &[], |planner| planner.cte(at));
-            }
+    /// Resolves a reference to the common table expression at a position.
+    fn cte_reference(&mut self, at: usize, alias: &str) -> Result<Rows> {
+        let (entry, draws) = (self.ctes[at].clone(), self.draws);
+        if let Some(row) = &entry.current_row {
+            return self.current_row(&entry, row, alias);
+        }
+        if self.shared_ctes.contains(&entry.cte) {
+            let rows = self.opaque(alias, &[], |planner| planner.shared_cte(at));
+            // These rows are the same wherever they are read.
+            self.draws = draws;
+            return rows;
+        }
+        let is_select = matches!(entry.cte.query.body, ast::Body::Select(_));
+        let rows = if !self.scopes.is_empty() || entry.cte.is_recursive && !is_select {
+            self.opaque(alias, &[], |planner| planner.cte(at))?
+        } else {
             // It sees only the names that were visible at its definition.
             let later = self.ctes.split_off(at);
             let rows = self.derived(&entry.cte.query, alias, &entry.cte.columns);
             self.ctes.extend(later);
-            return rows;
+            rows?
+        };
+        if self.draws > draws && std::mem::replace(&mut self.ctes[at].has_drawn, true) {
+            self.redrawn_ctes.push(entry.cte);
+        }
+        Ok(rows)
+    }
+
+    fn named(&mut self, name: &ast::TableName, alias: &str) -> Result<Rows> {
+        if let Some(at) =
+            self.ctes.iter().rposition(|it| name.database.is_none() && it.cte.name == name.table)
+        {
+            return self.cte_reference(at, alias);
         }
         let Environment { catalog, temporary, user, database, read_ts, .. } = self.environment;
         let name = name.resolve(database)?;

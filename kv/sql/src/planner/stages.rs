@@ -4,7 +4,7 @@
 //!  join and filter -> group -> having -> windows -> project -> distinct -> sort -> limit -> lock
 //! ```
 //!
-//! Under a limit, the subqueries of the select list come last.
+//! Under a limit, the items of the select list that cost much or can fail come last.
 
 mod input;
 mod nested;
@@ -18,7 +18,7 @@ use super::{Environment, simplify};
 use crate::datum::Value;
 use crate::plan::{
     AggregateCall, Expr, Field, Operator, Plan, Query, RollupKey, Slot, SortKey, WindowCall,
-    has_subquery, slots_of,
+    cannot_fail, has_subquery, slots_of,
 };
 
 pub(super) use self::input::sorted_input;
@@ -27,6 +27,8 @@ pub(super) use self::nested::treats_equal_values_alike;
 /// A `SELECT` whose names are resolved.
 pub(super) struct Stages {
     pub(super) join: Join,
+    /// Volatile keys of groups, which the select list shows too.
+    pub(super) early: Vec<(Slot, Expr)>,
     pub(super) is_grouped: bool,
     pub(super) group: Vec<Expr>,
     pub(super) rollup: Option<Vec<RollupKey>>,
@@ -90,6 +92,10 @@ impl Stages {
             Some(locked) if is_combined => (plan.then(locking(locked)), Vec::new()),
             locked => (plan, locked.unwrap_or_default()),
         };
+        if !self.early.is_empty() {
+            kept.extend(self.early.iter().map(|it| it.0));
+            plan = plan.then(Operator::Project(self.early));
+        }
         if let Some(keys) = self.rollup {
             let fields = group_fields(&keys);
             kept.extend(slots_of(&fields));
@@ -152,13 +158,19 @@ impl Stages {
         self.exprs().chain(&self.join.conditions).any(Expr::is_volatile)
     }
 
-    /// Takes the subqueries of the select list that only the rows within the limit need.
+    /// Takes the items of the select list that only the rows within the limit need. An error in another row must not fail the
+    /// query, unless MySQL would put that row into an intermediate table.
     fn take_late_columns(&mut self) -> Vec<(Slot, Expr)> {
         if self.slice.count.is_none() || self.is_distinct || self.is_volatile() {
             return Vec::new();
         }
         let read: Vec<Slot> = self.exprs().flat_map(Expr::slots).collect();
-        let is_late = |(slot, expr): &mut (Slot, Expr)| has_subquery(expr) && !read.contains(slot);
+        let drops_rows = (self.slice.offset > 0 || !self.order.is_empty())
+            && !self.is_grouped
+            && self.windows.is_empty();
+        let is_late = |(slot, expr): &mut (Slot, Expr)| {
+            (has_subquery(expr) || drops_rows && !cannot_fail(expr)) && !read.contains(slot)
+        };
         self.computed.extract_if(.., is_late).collect()
     }
 
@@ -169,7 +181,7 @@ impl Stages {
         let orders = calls.clone().flat_map(|it| it.1).chain(&self.order).map(|it| &it.expr);
         let arguments = calls.flat_map(|it| it.0);
         let partitions = self.windows.iter().flat_map(|it| &it.partition);
-        let computed = self.computed.iter().map(|it| &it.1);
+        let computed = self.early.iter().chain(&self.computed).map(|it| &it.1);
         let own = self.group.iter().chain(&self.having).chain(computed);
         own.chain(orders).chain(arguments).chain(partitions)
     }

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use super::assignment::{assigned, retyped};
 use super::destination::Destination;
 use super::operand::{call, read};
+use super::renumbering::renumbering_order;
 use super::safe_updates::is_restricted;
 use super::scope::{Scope, find};
 use super::source::table_fields;
@@ -21,7 +22,7 @@ use crate::plan::{
 use crate::syntax::{self, ast};
 
 impl Planner<'_> {
-    pub(crate) fn statement(&mut self, data: &ast::Data) -> Result<Statement> {
+    pub(super) fn statement_once(&mut self, data: &ast::Data) -> Result<Statement> {
         match data {
             ast::Data::Query(query) if query.body.counts_rows() => {
                 let slice = self.slice(query.limit.as_ref())?;
@@ -37,14 +38,14 @@ impl Planner<'_> {
                 self.insert(insert).map(|it| Statement::Insert(Box::new(it)))
             }
             ast::Data::Update { rows, assignments, ignore } => {
-                let (rows, tables, fields) = self.selection(rows)?;
+                let (rows, tables, fields) = self.selection(rows, assignments)?;
                 Ok(Statement::Update {
                     rows,
                     targets: self.assignments(assignments, &tables, fields, *ignore)?,
                 })
             }
             ast::Data::Delete { rows, targets: names, ignore } => {
-                let (rows, tables, fields) = self.selection(rows)?;
+                let (rows, tables, fields) = self.selection(rows, &[])?;
                 let targets = self.deleted_tables(names, tables, &fields)?;
                 targets
                     .iter()
@@ -96,6 +97,7 @@ impl Planner<'_> {
     fn selection(
         &mut self,
         selection: &ast::Selection,
+        assignments: &[ast::Assignment],
     ) -> Result<(Selection, Vec<TableRef>, Vec<Arc<Field>>)> {
         self.declare(&selection.with);
         let (mut join, fields) = self.filtered(Some(&selection.from), selection.filter.as_ref())?;
@@ -108,6 +110,11 @@ impl Planner<'_> {
         let is_join = join.relations.len() > 1;
         let is_repeatable = |it: &&Expr| !is_join && !it.is_volatile();
         let conditions = join.conditions.iter().filter(is_repeatable).cloned().collect();
+        if let ([source], false, None) = (&tables[..], is_join, slice.count)
+            && selection.order.is_empty()
+        {
+            order = renumbering_order(source, &join.conditions, assignments, &scope.fields);
+        }
         self.normalize(&mut join);
         let plan = sorted_input(&self.environment, join, &mut order, slice.end(), true);
         let plan = slice.of(plan, order, kept);

@@ -29,13 +29,12 @@ impl Parser<'_> {
     }
 
     pub(super) fn query_after(&mut self, with: Vec<Arc<Cte>>) -> Result<Query> {
-        Ok(Query {
-            with,
-            body: self.union()?,
-            order: self.order_by()?,
-            limit: self.limit()?,
-            lock: self.locking_clause()?,
-        })
+        let (mut body, order, limit) = (self.union()?, self.order_by()?, self.limit()?);
+        let mut lock = self.locking_clause()?;
+        if matches!(body, Body::Set { .. }) || matches!(body, Body::Nested(_)) && limit.is_none() {
+            lock_last_select(&mut body, &mut lock);
+        }
+        Ok(Query { with, body, order, limit, lock })
     }
 
     /// Parses `INTO` and its variables, unless the statement has had them.
@@ -287,6 +286,22 @@ impl Parser<'_> {
         };
         self.locking = Some(if self.eat("NOWAIT") { Locking::NoWait } else { Locking::Wait });
         Ok(Some(lock))
+    }
+}
+
+/// Moves a locking clause that follows parentheses or a set operation to the last `SELECT`, to which MySQL applies it.
+fn lock_last_select(body: &mut Body, lock: &mut Option<Lock>) {
+    match body {
+        _ if lock.is_none() => {}
+        Body::Set { right, .. } => lock_last_select(right, lock),
+        Body::Nested(query) if matches!(query.body, Body::Select(_)) && query.lock.is_none() => {
+            query.lock = lock.take();
+        }
+        Body::Select(_) => {
+            let select = std::mem::replace(body, Body::Values(Vec::new()));
+            *body = Body::Nested(Box::new(Query { lock: lock.take(), ..select.into() }));
+        }
+        Body::Nested(_) | Body::Values(_) => {}
     }
 }
 

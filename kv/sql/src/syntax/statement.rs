@@ -218,7 +218,10 @@ impl Parser<'_> {
     }
 
     fn delete(&mut self, with: Vec<Arc<Cte>>) -> Result<Data> {
-        let ignore = self.modifiers();
+        let mut ignore = self.modifiers();
+        if self.eat("QUICK") {
+            ignore |= self.modifiers();
+        }
         let target = |parser: &mut Self| {
             let name = parser.table_name()?;
             parser.eat(". *");

@@ -29,6 +29,9 @@ impl Stages {
         self.check_having_early();
         let counts_repeats = self.counts_repeats();
         let (mut join, limit) = (std::mem::take(&mut self.join), self.slice.end().or(outer.limit));
+        if !self.early.is_empty() {
+            return (join.plan(environment, Wanted::default(), false).0, false);
+        }
         if self.locked.is_none() {
             join.adapt(environment, self.read_slots(), counts_repeats);
             if let Some(plan) = self.leaping(environment, &join) {

@@ -75,6 +75,7 @@ impl Unplanned for Stages {
         }
         Some(Box::new(Stages {
             join: self.join.copy(environment)?,
+            early: self.early.clone(),
             group: self.group.clone(),
             rollup: self.rollup.clone(),
             aggregates: self.aggregates.clone(),
