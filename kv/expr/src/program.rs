@@ -135,6 +135,8 @@ impl Program {
         let mut bytes = Vec::with_capacity(256);
         bytes.push(VERSION);
         rmp_serde::encode::write(&mut bytes, self).expect("memory takes all bytes");
+        // A store ignores what it cannot decode, so only the cost would show it.
+        debug_assert!(rmp_serde::from_slice::<Program>(&bytes[1..]).is_ok(), "{self:?}");
         bytes.into()
     }
 

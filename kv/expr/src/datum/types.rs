@@ -68,13 +68,17 @@ enum StoredWords {
         list: Arc<[String]>,
         collation: Collation,
     },
+    /// The same in a program, whose structs are arrays.
+    Pair(Arc<[String]>, Collation),
 }
 
 impl From<StoredWords> for Words {
     fn from(stored: StoredWords) -> Words {
         match stored {
             StoredWords::List(list) => Words { list, collation: Collation::Legacy },
-            StoredWords::Collated { list, collation } => Words { list, collation },
+            StoredWords::Collated { list, collation } | StoredWords::Pair(list, collation) => {
+                Words { list, collation }
+            }
         }
     }
 }

@@ -6,6 +6,23 @@ use sql::Session;
 use crate::cluster::{Stores, execute, run};
 use crate::plans::{COLUMNS, DEFINITION, condition, pick};
 
+/// Uses of an `ENUM` and a `SET`, which are both text and numbers.
+const WORDS: &[&str] = &[
+    "x.e",
+    "x.e",
+    "x.w",
+    "x.e + 0",
+    "x.w & 2",
+    "x.e = 'A'",
+    "x.e > 'm'",
+    "x.e = 2",
+    "x.e IN ('z', '3')",
+    "x.w = 'z,a'",
+    "FIND_IN_SET('a', x.w)",
+    "CONCAT(x.e, x.w)",
+    "IFNULL(x.e, x.w)",
+];
+
 fn operand(rng: &mut StdRng) -> String {
     let [one, other] = [(); 2].map(|()| COLUMNS.choose(rng).unwrap().0);
     match rng.random_range(0..12) {
@@ -13,6 +30,7 @@ fn operand(rng: &mut StdRng) -> String {
         1 => format!("{}(x.{one})", pick(rng, &[&["LOWER", "ABS", "LENGTH", "YEAR", "HEX"]])),
         2 => format!("CASE WHEN {} THEN x.{one} END", condition(rng, 0)),
         3 => pick(rng, &[&["x.added", "x.id % 4", "x.s COLLATE utf8mb4_bin"]]).to_owned(),
+        4 => pick(rng, &[WORDS]).to_owned(),
         _ => format!("x.{one}"),
     }
 }
@@ -56,6 +74,9 @@ fn random_queries_have_the_same_rows_with_and_without_pushdown() {
         (0..60).for_each(|id| insert(&mut session, rng, id));
         execute(&mut session, "ALTER TABLE t ADD added INT DEFAULT 5").unwrap();
         (50..80).for_each(|id| insert(&mut session, rng, id));
+        let words = "ALTER TABLE t ADD e ENUM('z', 'a', '3', 'M'), ADD w SET('z', 'a', 'M'); \
+                     UPDATE t SET e = NULLIF(id % 5, 0), w = NULLIF(id % 9, 8)";
+        execute(&mut session, words).unwrap();
         stores.split(25);
         for round in 0..400 {
             // The last ones are merged with the transaction's own writes.
