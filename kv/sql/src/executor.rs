@@ -35,6 +35,7 @@ mod set;
 mod sliding;
 mod sort;
 mod subquery;
+mod turning;
 mod window;
 mod write;
 
@@ -126,8 +127,8 @@ pub(crate) struct Executor<'a> {
     references: Option<&'a References>,
     /// The ids of the tables that it has reached through foreign keys.
     related: HashSet<u64>,
-    /// The children of the rows that it is deleting, as far as they were fetched together.
-    children: children::Children,
+    /// The children of the rows that it is deleting, as far as they were fetched together; `None` unless it is a `DELETE`.
+    children: Option<children::Children>,
     /// Whether a foreign key has changed rows, which the statement may have found before.
     has_cascaded: bool,
     /// The argument of the last `LAST_INSERT_ID(expr)`.
@@ -168,7 +169,7 @@ impl<'a> Executor<'a> {
             carried: VecDeque::new(),
             references: None,
             related: HashSet::new(),
-            children: children::Children::new(),
+            children: None,
             has_cascaded: false,
             insert_id: None,
             found_rows: None,

@@ -163,7 +163,12 @@ impl Executor<'_> {
         let title = format!(
             "{method} of {}{name}{}",
             table.name.table,
-            if scan.is_reverse { ", descending" } else { "" }
+            match (scan.is_reverse, scan.turn.is_some()) {
+                (false, false) => "",
+                (true, false) => ", descending",
+                (false, true) => ", ascending with descending ties",
+                (true, true) => ", descending with ascending ties",
+            }
         );
         let bounds = scan
             .bounds

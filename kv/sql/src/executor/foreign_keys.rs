@@ -226,7 +226,7 @@ impl<'a> Executor<'a> {
         let mut cursor =
             Cursor::new(KeyRange::with_prefix(prefix.to_vec()), false, refuses.then_some(1));
         let row_key = |pair| child_key(child, index, pair);
-        let mut known = self.children.get(&prefix).cloned().map(Some);
+        let mut known = self.children.as_mut().and_then(|it| it.remove(&prefix)?).map(Some);
         let mut next_keys = |txn: &mut Txn| match &mut known {
             Some(keys) => Ok(keys.take()),
             None => cursor
@@ -234,12 +234,15 @@ impl<'a> Executor<'a> {
                 .map(|page| page.map(|it| it.into_iter().map(row_key).collect())),
         };
         while let Some(keys) = next_keys(self.txn()?)? {
-            self.txn()?.prefetch_more(keys.clone())?;
-            for key in keys {
+            let rows = self.rows_at(child, keys)?;
+            for (at, Row { key, .. }) in rows.iter().enumerate() {
                 // The cascade from an earlier row may have changed it.
-                let Some(row) = self.row_at(child, key)?.filter(is_child) else { continue };
+                let Some(row) = self.row_at(child, key.clone())?.filter(is_child) else { continue };
                 if refuses {
                     return Err(referenced(link));
+                }
+                if !is_update {
+                    self.prefetch_children(child, rows[at..].iter())?;
                 }
                 let source =
                     new.filter(|_| action == Action::Cascade).map(|it| (it, &parent.columns[..]));

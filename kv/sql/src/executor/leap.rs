@@ -54,7 +54,7 @@ impl<'a> Executor<'a> {
     }
 
     /// Returns the first page of a range that has any pairs, and whether more may follow.
-    fn first_pairs(
+    pub(super) fn first_pairs(
         &mut self,
         scan: &Scan,
         range: KeyRange,
@@ -79,12 +79,18 @@ impl<'a> Executor<'a> {
 
 /// Returns the prefix that a key shares with its group. The keys whose extreme column is null are a group of their own.
 fn group_of<'k>(scan: &Scan, leap: Leap, key: &'k [u8]) -> Result<&'k [u8]> {
+    let shared = prefix_of(scan, leap.columns, key)?.len();
+    let is_null = leap.has_extreme && entry::begins_with_null(&key[shared..]);
+    Ok(&key[..shared + usize::from(is_null)])
+}
+
+/// Returns a key of a scan up to the end of its first columns.
+pub(super) fn prefix_of<'k>(scan: &Scan, columns: usize, key: &'k [u8]) -> Result<&'k [u8]> {
     let start = if scan.index.is_some() { key::INDEX_PREFIX_BYTES } else { key::ROW_PREFIX_BYTES };
     let mut rest = key.get(start..).unwrap_or_default();
-    for _ in 0..leap.columns {
+    for _ in 0..columns {
         entry::take(&mut rest)
             .ok_or_else(|| Error::corrupt(&format!("a key of '{}'", scan.source.table.name)))?;
     }
-    let is_null = leap.has_extreme && entry::begins_with_null(rest);
-    Ok(&key[..key.len() - rest.len() + usize::from(is_null)])
+    Ok(&key[..key.len() - rest.len()])
 }

@@ -13,7 +13,7 @@ use super::{Consumer, Evaluator, Executor};
 use crate::catalog::Column;
 use crate::codec::key;
 use crate::codec::range::{self, KeyRange};
-use crate::datum::Value;
+use crate::datum::{Type, Value};
 use crate::error::{Kind, Result};
 use crate::plan::{Bounds, Reduction, Scan};
 use crate::store::Cursor;
@@ -31,14 +31,18 @@ impl<'a> Executor<'a> {
         self.note_scan(scan.source.table.id);
         let certain = scan.bounds_before_subquery();
         let (mut ranges, _memory, is_point_get) = match self.held_ranges(scan) {
-            // The filter tests the subquery for each row instead.
-            Err(error) if error.kind == Kind::OutOfMemory && certain.len() < scan.bounds.len() => {
-                (self.ranges_within(scan, certain)?, None, false)
+            Ok(Some((ranges, memory))) => (ranges, Some(memory), scan.is_point_get()),
+            Err(error) if error.kind != Kind::OutOfMemory || certain.len() == scan.bounds.len() => {
+                return Err(error);
             }
-            held => held.map(|(ranges, memory)| (ranges, Some(memory), scan.is_point_get()))?,
+            // The filter tests the subquery for each row instead.
+            _ => (self.ranges_within(scan, certain)?, None, false),
         };
         if ranges.is_empty() {
             return Ok(true);
+        }
+        if let Some(columns) = scan.turn {
+            return self.scan_turning((scan, columns), ranges, consume);
         }
         if let Some(mut pairs) = self.fetched_pairs(scan, &ranges) {
             if scan.is_reverse {
@@ -76,10 +80,33 @@ impl<'a> Executor<'a> {
         Ok(true)
     }
 
-    /// Returns the ranges of a scan, and their memory.
-    fn held_ranges(&mut self, scan: &Scan) -> Result<(Vec<KeyRange>, Reservation)> {
+    /// Returns the ranges of a scan, and their memory; `None` if the values of a subquery cannot be its keys.
+    fn held_ranges(&mut self, scan: &Scan) -> Result<Option<(Vec<KeyRange>, Reservation)>> {
+        for (at, bounds) in scan.boundable_columns().zip(&scan.bounds) {
+            if self.has_coarse_value(bounds, &scan.source.table.columns[at].ty)? {
+                return Ok(None);
+            }
+        }
         let (ranges, mut memory) = (self.key_ranges(scan)?, self.memory.sibling());
-        memory.add(ranges.len() * RANGE_BYTES).map(|()| (ranges, memory))
+        memory.add(ranges.len() * RANGE_BYTES).map(|()| Some((ranges, memory)))
+    }
+
+    /// Whether a subquery has a double that equals several integers of a column, so that a lookup would miss some.
+    fn has_coarse_value(&mut self, bounds: &Bounds, ty: &Type) -> Result<bool> {
+        match bounds {
+            Bounds::All(parts) | Bounds::Any(parts) if bounds.has_subquery() => {
+                Ok(!self.each(parts, |executor, it| Ok(!executor.has_coarse_value(it, ty)?))?)
+            }
+            Bounds::Among(subquery, at)
+                if matches!(*ty, Type::INT | Type::UNSIGNED)
+                    && subquery.query.fields[*at].ty == Type::Double =>
+            {
+                let is_coarse =
+                    |it: &Value| it.to_double().abs() >= (1_u64 << f64::MANTISSA_DIGITS) as f64;
+                Ok(self.values_of(subquery, *at, ty)?.iter().any(is_coarse))
+            }
+            _ => Ok(false),
+        }
     }
 
     /// Sets the program that a cursor sends to the stores, if one saves work. `span` covers all ranges of the scan.

@@ -21,6 +21,8 @@ const RESULTS_SHARE: usize = 32;
 pub(super) struct Results {
     values: HashMap<(*const Subquery, Vec<u8>), Value>,
     memory: Option<Reservation>,
+    /// Whether each subquery is without effects. Finding that out visits its whole plan.
+    pure: HashMap<*const Subquery, bool>,
     /// The plans of uncorrelated subqueries, which run once.
     constant: HashSet<*const Plan>,
 }
@@ -88,7 +90,8 @@ impl Executor<'_> {
         }
         let value = self.compute(subquery, row)?;
         // A subquery with effects, such as those of `GET_LOCK`, runs for each row.
-        if !subquery.query.plan.may_run_ahead(self.slots.len()) {
+        let is_pure = self.results.pure.entry(key.0);
+        if !*is_pure.or_insert_with(|| subquery.query.plan.may_run_ahead(self.slots.len())) {
             return Ok(value);
         }
         let memory = self.results.memory.get_or_insert_with(|| self.memory.sibling());

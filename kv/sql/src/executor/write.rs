@@ -4,6 +4,7 @@
 use std::collections::HashSet;
 use std::sync::Arc;
 
+use super::children::Children;
 use super::sorter::{Sorted, Sorter};
 use super::{Evaluator, Executor};
 use crate::catalog::Table;
@@ -117,15 +118,18 @@ impl Executor<'_> {
             if batch.is_empty() {
                 return Ok(changes);
             }
-            if let [target] = targets {
-                self.prefetch_children(&target.table, batch.iter().map(|(_, [row])| row))?;
-            }
-            // After a cascade, each row is read again.
-            if self.has_cascaded || self.children.values().any(|it| !it.is_empty()) {
-                self.txn()?
-                    .prefetch_more(batch.iter().map(|(_, [row])| row.key.clone()).collect())?;
-            }
-            for (at, [row]) in batch {
+            // A serializable transaction reads no more than it needs.
+            self.children = (!self.txn()?.is_serializable()).then(Children::new);
+            let mut is_fetched = false;
+            for (position, &(at, [ref row])) in batch.iter().enumerate() {
+                let ahead =
+                    batch[position..].iter().take_while(|it| it.0 == at).map(|(_, [row])| row);
+                self.prefetch_children(&targets[at].table, ahead)?;
+                // After a cascade, each row is read again.
+                if self.has_cascaded && !std::mem::replace(&mut is_fetched, true) {
+                    let keys = batch[position..].iter().map(|(_, [row])| row.key.clone());
+                    self.txn()?.prefetch_more(keys.collect())?;
+                }
                 self.step()?;
                 let table = &targets[at].table;
                 if let Some(current) = self.refreshed(table, row.clone())?

@@ -17,6 +17,8 @@ pub(crate) struct Scan {
     pub(crate) branches: Vec<Vec<Bounds>>,
     pub(crate) leap: Option<Leap>,
     pub(crate) is_reverse: bool,
+    /// The number of columns after which the others have the opposite direction, as for `ORDER BY priority DESC, id`.
+    pub(crate) turn: Option<usize>,
     /// The number of rows after which the consumer probably stops.
     pub(crate) expected: Option<usize>,
     /// The work of later operators that the stores can begin.
@@ -62,6 +64,7 @@ impl Scan {
             branches: Vec::new(),
             leap: None,
             is_reverse: false,
+            turn: None,
             expected: None,
             pushed: Pushed::default(),
         }

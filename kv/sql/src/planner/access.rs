@@ -15,6 +15,7 @@ use super::cost::{
     SORTED_ROW, UNKNOWN_SHARE,
 };
 use crate::catalog::IndexState;
+use crate::codec::entry;
 use crate::datum::Type;
 use crate::plan::{Bounds, Expr, Scan, Slot, SortKey, TOP_ROWS_MAX, TableRef, has_subquery};
 
@@ -64,8 +65,9 @@ pub(super) fn choose(
 ) -> (Scan, bool) {
     let candidate = |index, conditions: &[&Expr]| {
         let mut scan = bounded(environment, Scan::full(source, index), conditions);
-        let direction = direction(&scan, wanted.order);
-        scan.is_reverse = direction == Some(true);
+        let may_turn = |at| wanted.limit.is_some() && can_turn(&scan, at);
+        let direction = direction(&scan, wanted.order).filter(|it| it.1.is_none_or(may_turn));
+        (scan.is_reverse, scan.turn) = direction.unwrap_or_default();
         scan.expected = direction.and(wanted.limit);
         (scan, direction.is_some())
     };
@@ -77,7 +79,7 @@ pub(super) fn choose(
             points,
             scan.bounds.len().min(scan.key_columns().len()),
             !reads_subquery(scan),
-            scan.expected.is_some(),
+            (scan.expected.is_some(), scan.turn.is_none()),
             scan.bounds.len(),
             Reverse(scan.index),
         )
@@ -267,22 +269,36 @@ pub(super) fn share_of(estimator: &Estimator<'_>, source: &TableRef, conditions:
     share * conditions.iter().zip(is_counted).filter(|it| !it.1).map(of_other).product::<f64>()
 }
 
-/// Returns whether a scan has to be reversed to have an order; `None` if neither direction has it.
-fn direction(scan: &Scan, order: &[SortKey]) -> Option<bool> {
+/// Whether a scan of an index can [turn](Scan::turn) after some columns: keys that are equal in those can be recognized, and are
+/// in one range.
+fn can_turn(scan: &Scan, columns: usize) -> bool {
+    let is_delimited = |at: &usize| entry::is_delimited(&scan.source.table.columns[*at].ty);
+    scan.index.is_some()
+        && !scan.is_point_get()
+        && scan.alternatives().iter().all(|it| it.len() <= columns)
+        && scan.key_columns().get(..columns).is_some_and(|it| it.iter().all(is_delimited))
+}
+
+/// Returns whether a scan has to be reversed to have an order, and after how many columns it has to turn; `None` if it cannot
+/// have that order.
+fn direction(scan: &Scan, order: &[SortKey]) -> Option<(bool, Option<usize>)> {
     let handle = if scan.index.is_some() { &scan.source.table.primary_key[..] } else { &[] };
     let slots: Vec<Slot> =
         scan.key_columns().iter().chain(handle).map(|at| scan.source.first + at).collect();
     let (fixed, free) =
         slots.split_at(scan.bounds.iter().take_while(|it| it.singles() == Some(1)).count());
-    let (mut free, mut is_reverse) = (free.iter().filter(|it| !fixed.contains(it)), None);
+    let mut free = free.iter().zip(fixed.len()..).filter(|it| !fixed.contains(it.0));
+    let (mut is_reverse, mut turn) = (None, None);
     for key in order {
         let slot = key.expr.as_slot().filter(|_| key.expr.ty() != Type::Json)?;
         if fixed.contains(&slot) {
             continue;
         }
         let is_next = match free.next() {
-            Some(next) => {
-                *next == slot && *is_reverse.get_or_insert(key.is_descending) == key.is_descending
+            Some((next, at)) => {
+                let is_opposite = *is_reverse.get_or_insert(key.is_descending) != key.is_descending;
+                turn = turn.or(is_opposite.then_some(at));
+                *next == slot && is_opposite == turn.is_some()
             }
             // The whole primary key decides the other columns.
             None => {
@@ -293,5 +309,5 @@ fn direction(scan: &Scan, order: &[SortKey]) -> Option<bool> {
             return None;
         }
     }
-    Some(is_reverse.unwrap_or(false))
+    Some((is_reverse.unwrap_or(false), turn))
 }

@@ -109,14 +109,18 @@ impl<'a> Estimator<'a> {
             Some(_) if is_index_only => SENT_ENTRY * rows,
             Some(_) => REQUEST + FETCHED_ROW * rows,
         };
-        REQUEST + ranges + SCANNED_ROW * rows + lookups
+        let turns = if scan.turn.is_some() { REQUEST } else { 0.0 };
+        REQUEST + turns + ranges + SCANNED_ROW * rows + lookups
     }
 
     /// Returns the number of rows that one run of a scan reads.
     pub(super) fn rows_read(&self, scan: &Scan, matching: impl FnOnce() -> f64) -> f64 {
         let all = self.statistics.rows.max(ROWS_MIN) as f64;
         let share = |bounds: &Vec<Bounds>| {
-            scan.boundable_columns().zip(bounds).map(|(at, it)| self.share(at, it)).product::<f64>()
+            let shares = scan.boundable_columns().zip(bounds).map(|(at, it)| self.share(at, it));
+            // A small table is assumed to have grown by new values. Otherwise no index would seem to be worth a lookup.
+            let is_lookup = bounds.first().is_some_and(|it| it.points().is_some());
+            shares.product::<f64>() * if is_lookup { self.rows() / all } else { 1.0 }
         };
         let rows = match scan.is_point_get() {
             true => range_count(scan),

@@ -227,7 +227,19 @@ impl Join {
             pending.push((1 << at, owners.of_slots(relation.needs()), relation));
         }
         let (mut plan, mut joined, mut is_ordered) = (None, owners.outer(), true);
+        // The order that is left for the next relation, while all before it have one row each.
+        let mut open = Some(wanted.order.to_vec());
         while !pending.is_empty() {
+            let is_single = |(own, _, relation): &(Set, Set, Relation)| {
+                let usable = conditions
+                    .iter()
+                    .filter(|(set, _)| set & own != 0 && set & !(joined | own) == 0);
+                relation.is_one_row(environment, usable.map(|it| &it.1).collect())
+            };
+            let may_pass = open.is_some() && !wanted.order.is_empty() && wanted.limit.is_some();
+            let single = (may_pass && pending.len() > 1)
+                .then(|| pending.iter().position(is_single))
+                .flatten();
             let merit = |at: &usize| {
                 let (own, needs, relation) = &pending[*at];
                 let usable = conditions
@@ -236,24 +248,34 @@ impl Join {
                 let is_ready = pending.len() > 1 && needs & !(joined | own) == 0;
                 (is_ready.then(|| relation.merit(environment, usable, joined)), Reverse(*at))
             };
-            let next = cheapest.next().and_then(|own| pending.iter().position(|it| it.0 == own));
-            let next = next.or_else(|| (0..pending.len()).max_by_key(merit));
+            let next = single
+                .or_else(|| cheapest.find_map(|own| pending.iter().position(|it| it.0 == own)))
+                .or_else(|| (0..pending.len()).max_by_key(merit));
             let (own, _, relation) = pending.remove(next.unwrap_or(0));
             joined |= own;
             let usable = conditions
                 .extract_if(.., |(set, _)| *set & !joined == 0)
                 .map(|(_, it)| it)
                 .collect();
-            plan = Some(match plan {
+            if let Some((order, slots)) = open.as_mut().zip(single.map(|_| relation.slots())) {
+                order.retain(|key| key.expr.as_slot().is_none_or(|it| !slots.contains(&it)));
+            }
+            let right = match open.take_if(|_| single.is_none()) {
+                Some(order) => {
+                    let right;
+                    let wanted = Wanted { order: &order, ..wanted };
+                    (right, is_ordered) = relation.plan(environment, usable, wanted, is_repeated);
+                    is_ordered |= order.is_empty();
+                    right
+                }
                 None => {
-                    let first;
-                    (first, is_ordered) = relation.plan(environment, usable, wanted, is_repeated);
-                    first
+                    let is_repeated = is_repeated || plan.is_some();
+                    relation.plan(environment, usable, Wanted::default(), is_repeated).0
                 }
-                Some(left) => {
-                    let (right, _) = relation.plan(environment, usable, Wanted::default(), true);
-                    Plan::Join { left: Box::new(left), right: Box::new(right) }
-                }
+            };
+            plan = Some(match plan {
+                None => right,
+                Some(left) => Plan::Join { left: Box::new(left), right: Box::new(right) },
             });
         }
         let plan = plan
@@ -322,6 +344,12 @@ impl Relation {
             }
             Relation::Optional(_) => None,
         }
+    }
+
+    /// Whether it is a table of which some conditions name one row.
+    fn is_one_row(&self, environment: &Environment<'_>, conditions: Vec<&Expr>) -> bool {
+        matches!(self, Relation::Table(table) if !conditions.is_empty()
+            && access::choose(environment, table, &conditions, Wanted::default()).0.is_one_row())
     }
 
     /// Ranks the relation as the next one after `joined`; greater is better.

@@ -17,13 +17,13 @@ const COUNTER: &str = "AUTO_INCREMENT";
 /// The columns and rows of a table of `information_schema`.
 pub(crate) type SystemTable = (Vec<&'static str>, Vec<Vec<Value>>);
 
-/// Columns and the text that each must equal.
-pub(super) type Equalities = Vec<(Vec<String>, String)>;
+/// Columns, each with the texts of which it must equal one.
+pub(super) type Equalities = Vec<(Vec<String>, Vec<String>)>;
 
 /// The values that a query demands of columns of a system table. Rows with others may be left out.
 #[derive(Debug, Default)]
 pub(crate) struct Subjects {
-    equalities: Vec<(String, String)>,
+    equalities: Vec<(String, Vec<String>)>,
     /// Whether the counters of `AUTO_INCREMENT` must be fetched.
     pub(crate) has_counters: bool,
 }
@@ -31,13 +31,13 @@ pub(crate) struct Subjects {
 impl Subjects {
     /// Whether a row with this text in a column can matter, in whatever collation it is compared.
     pub(crate) fn admit(&self, column: &str, text: &str) -> bool {
-        let differs = |wanted: &str| {
+        let differs = |wanted: &String| {
             text.is_ascii() && wanted.is_ascii() && !text.trim().eq_ignore_ascii_case(wanted.trim())
         };
         !self
             .equalities
             .iter()
-            .any(|(name, wanted)| name.eq_ignore_ascii_case(column) && differs(wanted))
+            .any(|(name, wanted)| name.eq_ignore_ascii_case(column) && wanted.iter().all(differs))
     }
 }
 
@@ -75,7 +75,14 @@ impl<'a> Planner<'a> {
                 if let [ast::Expr::Column(path), value] = &**pair
                     && is_subject(path) =>
             {
-                text(value).map(|it| (path.clone(), it)).into_iter().collect()
+                text(value).map(|it| (path.clone(), vec![it])).into_iter().collect()
+            }
+            ast::Expr::In(operand, list)
+                if let ast::Expr::Column(path) = &**operand
+                    && is_subject(path) =>
+            {
+                let texts: Option<Vec<String>> = list.iter().map(text).collect();
+                texts.map(|it| (path.clone(), it)).into_iter().collect()
             }
             _ => Vec::new(),
         }

@@ -126,6 +126,8 @@ pub(crate) struct Txn {
     /// The number of locks that `inner` was asked to remember, and the keys of all others.
     remembered_locks: usize,
     further_locks: Buffer,
+    /// Memory of the locks of small statements that it remembers beyond [`LOCKS_MAX`].
+    surplus_lock_bytes: usize,
     /// The committed values of some locked rows, and their bytes.
     locked: (HashMap<Bytes, Option<Bytes>>, usize),
     /// Values that the running statement has fetched in advance.
@@ -186,6 +188,7 @@ impl Txn {
             stripe: None,
             remembered_locks: 0,
             further_locks: buffer(),
+            surplus_lock_bytes: 0,
             locked: Default::default(),
             prefetched: HashMap::new(),
             tables: BTreeMap::new(),

@@ -57,6 +57,25 @@ fn common_statements_take_the_short_way() {
 }
 
 #[test]
+fn the_late_statements_of_a_long_transaction_take_no_durable_locks() {
+    let durable = Arc::new(Mutex::new(0));
+    let count = durable.clone();
+    let mut session = connect(&Stores::new(1000).server(Options::default(), move |event| {
+        if let Event::Send(Request::TxnWrite(Write::PessimisticLock(it))) = event {
+            *count.lock() += usize::from(it.takes_newest);
+        }
+        true
+    }));
+    execute(&mut session, "CREATE TABLE t (id INT PRIMARY KEY); BEGIN").unwrap();
+    for first in (0..5000).step_by(50) {
+        let rows: Vec<String> = (first..first + 50).map(|id| format!("({id})")).collect();
+        execute(&mut session, &format!("INSERT INTO t VALUES {}", rows.join(","))).unwrap();
+    }
+    assert_eq!(run(&mut session, "COMMIT; SELECT COUNT(*) FROM t"), "5000");
+    assert_eq!(*durable.lock(), 0);
+}
+
+#[test]
 fn counters_are_read_only_for_the_column_that_shows_them() {
     let reads = Arc::new(Mutex::new(0));
     let count = reads.clone();

@@ -68,7 +68,8 @@ fn respelled(rng: &mut StdRng, depth: u32) -> String {
     let [s, t] = [(); 2].map(|()| pick(rng, &[COLUMNS[4].1, &["NULL"]]));
     let (symbol, id) = (pick(rng, &[&["<", "<=", ">", ">=", "<>"]]), rng.random_range(0..60));
     let constant = pick(rng, &[&["1 = 0", "1 = 1", "NULL", "'a' IS NULL", "NOT NULL"]]);
-    match rng.random_range(0..13) {
+    let side = pick(rng, &[&["<", ">"]]);
+    match rng.random_range(0..15) {
         0 => format!("NOT ({})", condition(rng, depth.saturating_sub(1))),
         1 => format!("x.{name} NOT IN ({a}, {b}, {c})"),
         2 => format!("x.{name} IS NOT NULL"),
@@ -80,6 +81,8 @@ fn respelled(rng: &mut StdRng, depth: u32) -> String {
         8 => format!("(x.i, x.s) IN (({i}, {s}), ({j}, {t}), (NULL, 'a'))"),
         9 => format!("x.{name} <=> {a} AND x.id {symbol} {id}"),
         10 => format!("x.s {} BINARY {s}", pick(rng, &[&["=", "LIKE"]])),
+        12 => format!("x.{name} {side}= {a} AND (x.{name} {side} {b} OR x.id {symbol} {id})"),
+        13 => format!("x.i {side}= {i} AND (x.i {side} {j} OR x.s {symbol} {s})"),
         11 => {
             let patterns = ["'!a%' ESCAPE '!'", "'aa%' ESCAPE 'a'", "'\\\\a%'", "CONCAT('A', '%')"];
             format!("x.{} LIKE {}", pick(rng, &[&["s", "b"]]), pick(rng, &[&patterns]))
@@ -111,6 +114,22 @@ fn statement(rng: &mut StdRng, id: usize) -> String {
         ),
         8..12 => format!(
             "SELECT id FROM $ x WHERE {filter} ORDER BY {name} {direction}, id {direction} LIMIT 1, 4"
+        ),
+        12 | 13 => {
+            let [second, last] = [(); 2].map(|()| pick(rng, &[&["ASC", "DESC"]]));
+            let order = match rng.random_ratio(1, 2) {
+                true => format!("{name} {direction}, id {last}"),
+                false => format!("i {direction}, s {second}, id {last}"),
+            };
+            let (filter, count) =
+                (if rng.random_ratio(1, 2) { "TRUE" } else { &filter }, rng.random_range(1..30));
+            format!("SELECT id FROM $ x WHERE {filter} ORDER BY {order} LIMIT {count}")
+        }
+        14 => format!(
+            "SELECT x.id FROM $ x JOIN $ y ON y.id = {} AND x.{name} {} y.{name} WHERE {filter} \
+             ORDER BY y.i, x.{other} {direction}, x.id {direction} LIMIT 3",
+            rng.random_range(0..20),
+            pick(rng, &[&["=", "<", "<>"]]),
         ),
         _ => format!("SELECT * FROM $ x WHERE {filter} ORDER BY id {direction}"),
     }

@@ -209,6 +209,109 @@ fn everyday_queries_read_little_in_few_requests() {
     }
 }
 
+/// Like [`EVERYDAY`], with the columns and keys that the test adds.
+const WITH_MORE_KEYS: &[(&str, &str, usize, usize)] = &[
+    (
+        "SELECT state, COUNT(*) FROM orders GROUP BY state ORDER BY 2",
+        "new | 150\npaid | 2850",
+        3,
+        6,
+    ),
+    ("SELECT id FROM orders WHERE state = 'lost' OR flags & 2", "(no rows)", 3, 0),
+    (
+        "SELECT o.id FROM orders o JOIN users u ON u.id = shop WHERE u.name = 'u1' ORDER BY u.org, total DESC LIMIT 2",
+        "3000\n2998",
+        4,
+        2,
+    ),
+    (
+        "SELECT o.id FROM orders o JOIN orders c ON c.id = 2000 WHERE o.user < c.user + 500 ORDER BY o.user DESC, o.id DESC LIMIT 1",
+        "2499",
+        3,
+        1,
+    ),
+    (
+        "SELECT id FROM orders WHERE shop >= 1 AND (shop > 1 OR total > 2990) ORDER BY shop, total LIMIT 2",
+        "2992\n2994",
+        2,
+        2,
+    ),
+    (
+        "SELECT id FROM orders WHERE shop <= 2 AND (shop < 2 OR total < 3) ORDER BY shop DESC, total DESC LIMIT 2",
+        "1\n3000",
+        3,
+        9,
+    ),
+    (
+        "SELECT id FROM orders ORDER BY shop DESC, total LIMIT 2 FOR UPDATE SKIP LOCKED",
+        "1\n3",
+        3,
+        8,
+    ),
+    ("SELECT id FROM orders ORDER BY user, id DESC LIMIT 4", "3000\n2000\n1000\n2001", 2, 8),
+    (
+        "SELECT total FROM orders WHERE big IN (SELECT SUBSTR(name, 2) FROM users WHERE id IN (7, 8))",
+        "7\n8",
+        3,
+        2,
+    ),
+    (
+        "SELECT id FROM orders WHERE big IN (SELECT CONCAT('900719925474099', id) FROM users WHERE id = 3)",
+        "1",
+        9,
+        3000,
+    ),
+];
+
+#[test]
+fn queues_pages_and_enums_read_little() {
+    let mut shop = Shop::new(Options::default());
+    let script = "ALTER TABLE orders ADD state ENUM('new', 'paid', 'lost'), ADD flags SET('a', 'b'), ADD shop INT, ADD big BIGINT, \
+        ADD KEY (shop, total), ADD KEY (big); ALTER TABLE users ADD UNIQUE (name); \
+        UPDATE orders SET state = status, flags = 'a', shop = 1 + id % 2, big = IF(id = 1, 9007199254740993, id); ANALYZE TABLE users, orders";
+    execute(&mut shop.session, script).unwrap();
+    let fails = |&&(query, expected, reads_max, pairs_max): &&(&str, &str, usize, usize)| {
+        let (result, reads, pairs) = shop.measure(query);
+        println!("{result:?}, {reads} reads, {pairs} pairs: {query}");
+        result != expected || reads > reads_max || pairs > pairs_max
+    };
+    assert_eq!(WITH_MORE_KEYS.iter().filter(fails).count(), 0);
+}
+
+#[test]
+fn a_table_that_was_analyzed_while_tiny_is_read_by_its_index() {
+    for first in ["DO 0", "INSERT INTO n VALUES (1, 5, 0), (2, 6, 0), (3, 6, 0)"] {
+        let mut shop = Shop::new(Options::default());
+        let script = format!(
+            "CREATE TABLE n (id INT PRIMARY KEY, a INT, b INT, KEY (a)); {first}; ANALYZE TABLE n"
+        );
+        execute(&mut shop.session, &script).unwrap();
+        let plan = run(&mut shop.session, "EXPLAIN SELECT * FROM n WHERE a = 6");
+        assert!(!plan.contains("Full scan"), "{plan}");
+    }
+}
+
+#[test]
+fn cascades_fetch_the_children_of_many_rows_together() {
+    let script = "CREATE TABLE orgs (id INT PRIMARY KEY); INSERT INTO orgs SELECT DISTINCT org FROM users; \
+        UPDATE users SET org = 1 WHERE id <= 700; \
+        ALTER TABLE users ADD FOREIGN KEY (org) REFERENCES orgs (id) ON DELETE CASCADE; \
+        UPDATE orders SET user = 1 + id % 200 WHERE id <= 2000; \
+        ALTER TABLE orders ADD FOREIGN KEY (user) REFERENCES users (id) ON DELETE CASCADE";
+    let mut shop = Shop::new(Options::default());
+    execute(&mut shop.session, script).unwrap();
+    for (delete, left) in [
+        ("DELETE FROM orgs WHERE id = 1", "270"),
+        ("DELETE FROM users WHERE id <= 200", "800"),
+        ("DELETE u, g FROM users u JOIN orgs g ON g.id = org WHERE g.id = 1", "270"),
+    ] {
+        let script = format!("BEGIN; {delete}; SELECT COUNT(*) FROM orders");
+        let (result, reads, _) = shop.measure(&script);
+        assert!(result == left && reads < 100, "{result} after {reads} reads: {delete}");
+        execute(&mut shop.session, "ROLLBACK").unwrap();
+    }
+}
+
 /// The usual search for duplicates. Its ranges overlap, so that few pairs are fetched and many are compared.
 #[test]
 fn overlapping_lookups_give_way_to_a_hash_table() {

@@ -116,8 +116,7 @@ impl<'a> KeyColumn<'a> {
 
     fn among(&self, subquery: &Arc<Subquery>, at: usize) -> Option<Bounds> {
         let ty = &subquery.query.fields[at].ty;
-        (self.keeps_order(ty) && !self.is_finer_than(ty))
-            .then(|| Bounds::Among(subquery.clone(), at))
+        self.keeps_order(ty).then(|| Bounds::Among(subquery.clone(), at))
     }
 
     fn compared(&self, comparison: Comparison, value: &Expr) -> Option<Bounds> {
@@ -215,11 +214,6 @@ impl<'a> KeyColumn<'a> {
         };
         let text = String::from_utf8(bytes.into()).ok()?;
         (text.is_ascii() || collation.charset() == Charset::Utf8mb4).then_some(text)
-    }
-
-    /// Whether several integers of the column can equal one value of a type, so that a lookup would miss some.
-    fn is_finer_than(&self, other: &Type) -> bool {
-        matches!(*self.ty, Type::INT | Type::UNSIGNED) && *other == Type::Double
     }
 
     /// Whether the column is compared with values of a type in the order of its keys. Text is not, with numbers.

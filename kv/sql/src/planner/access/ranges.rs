@@ -1,8 +1,10 @@
 //! The bounds of a scan over the columns of its key.
 
-use super::column::KeyColumn;
-use crate::plan::{Bounds, Expr, Scan};
+use super::column::{KeyColumn, is_given};
+use crate::datum::Type;
+use crate::plan::{Bounds, Expr, Scan, Slot};
 use crate::planner::Environment;
+use crate::syntax::ast::Comparison;
 
 /// Maximum number of ranges that lists for several columns may multiply to.
 const RANGES_MAX: usize = 4096;
@@ -57,7 +59,16 @@ fn branches(
     }
     let alternatives = alternatives(conditions[at]);
     let (mut branches, mut ranges, limit) = (Vec::new(), 0, RANGES_MAX.max(alternatives.len()));
-    for parts in alternatives {
+    let pivot =
+        scan.boundable_columns().nth(scan.bounds.len() - 1).map(|it| scan.source.first + it);
+    let rest = pivot.and_then(|slot| Some((slot, other_sides(slot, conditions, &alternatives)?)));
+    let divided = alternatives.into_iter().flat_map(|parts| match &rest {
+        Some((slot, sides)) if parts.iter().all(|it| !it.slots().contains(slot)) => {
+            sides.iter().map(|side| [&parts[..], &[side]].concat()).collect()
+        }
+        _ => vec![parts],
+    });
+    for parts in divided {
         let all = [&conditions[..at], &conditions[at + 1..], &parts].concat();
         let bounds = of_columns(environment, scan, &all);
         ranges += product(&bounds);
@@ -68,6 +79,36 @@ fn branches(
     }
     let is_deeper = branches.iter().any(|it| it.len() > scan.bounds.len());
     (is_deeper || ranges < product(&scan.bounds)).then_some(branches)
+}
+
+/// Handles the next page of `a >= x AND (a > x OR b > y)`. If one alternative is `a > x`, the others matter only where `a = x` or
+/// `a < x`: it returns these two. The first lets them bound the next column, and the second turns out to be empty.
+fn other_sides(
+    column: Slot,
+    conditions: &[&Expr],
+    alternatives: &[Vec<&Expr>],
+) -> Option<[Expr; 2]> {
+    let is_own = |pair: &[Expr; 2]| pair[0].as_slot() == Some(column) && is_given(&pair[1]);
+    // A null is on no side.
+    conditions.iter().find(|it| matches!(it, Expr::Compare(_, pair) if is_own(pair)))?;
+    alternatives.iter().find_map(|parts| match parts[..] {
+        [Expr::Compare(strict @ (Comparison::Lt | Comparison::Gt), pair)]
+            if is_own(pair) && is_comparable(pair) =>
+        {
+            Some([Comparison::Eq, strict.mirrored()].map(|it| Expr::Compare(it, pair.clone())))
+        }
+        _ => None,
+    })
+}
+
+/// Whether a literal or a parameter has an order with every value of a column. A parameter that is null has a type of its own.
+fn is_comparable([column, given]: &[Expr; 2]) -> bool {
+    let (own, other) = (column.ty(), given.ty());
+    other != Type::Null
+        && given.as_constant().is_none_or(|it| !it.is_null())
+        && (other.has_keys_of(&own)
+            || own.is_number() && other.is_number()
+            || own.is_moment() && other.is_moment())
 }
 
 /// Splits a condition at `OR`, and each `AND` at its first `OR`. Returns the conjuncts of each alternative.

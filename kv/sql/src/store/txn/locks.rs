@@ -19,6 +19,13 @@ const LOCKED_BYTES_MAX: usize = 64 << 10;
 /// Maximum number of keys that the client locks in one request.
 const REQUEST_KEYS: usize = 1024;
 
+/// Maximum number of keys of a request that is remembered beyond [`LOCKS_MAX`], and the memory of all of them.
+const SMALL_KEYS_MAX: usize = 64;
+const SURPLUS_BYTES_MAX: usize = 16 << 20;
+
+/// Approximate memory of a remembered lock, beside its key.
+const LOCK_BYTES: usize = 128;
+
 /// Maximum number of rows of `SKIP LOCKED` of which a transaction tells the other sessions.
 const PICKS_MAX: usize = 256;
 
@@ -198,7 +205,17 @@ impl Txn {
         let since = if self.is_timeless { inner.start_ts() } else { self.read_ts };
         let (interrupt, runtime) = (&self.options.interrupt, &self.store.runtime);
         self.remembered_locks += keys.len();
-        if self.remembered_locks <= LOCKS_MAX {
+        // Only remembered locks can stay in the leader's memory, which saves each small statement a synced write.
+        let bytes =
+            self.surplus_lock_bytes + keys.iter().map(|it| LOCK_BYTES + it.len()).sum::<usize>();
+        let is_surplus = self.remembered_locks > LOCKS_MAX
+            && keys.len() <= SMALL_KEYS_MAX
+            && self.further_locks.is_empty()
+            && bytes <= SURPLUS_BYTES_MAX.min(self.options.bytes_max / 8);
+        if is_surplus {
+            self.surplus_lock_bytes = bytes;
+        }
+        if self.remembered_locks <= LOCKS_MAX || is_surplus {
             return Ok(interrupt.block_on(runtime, inner.lock_keys(keys, since))??);
         }
         let mut is_unchanged = true;
