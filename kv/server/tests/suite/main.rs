@@ -17,6 +17,7 @@ mod founding;
 mod full_disk;
 mod functions;
 mod health;
+mod hot;
 mod issued;
 mod kill;
 mod leaderless;
