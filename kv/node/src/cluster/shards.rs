@@ -282,6 +282,11 @@ impl<R> Shards<R> {
         self.core.commit_ts.learn(ts, during);
     }
 
+    /// Takes back leaderships that have got no timestamp.
+    pub(super) fn wish_timestamps(&mut self, during: impl Iterator<Item = Leadership>) {
+        self.core.commit_ts.want_again(during);
+    }
+
     /// Takes the oldest wait for a lock that is to be reported, with the number of its job.
     pub(super) fn take_unreported_wait(&mut self) -> Option<(u64, WaitFor)> {
         self.writes.take_unreported_wait(self.core.now)

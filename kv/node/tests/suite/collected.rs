@@ -3,7 +3,9 @@
 use bytes::Bytes;
 use engine::{Cf, Direction, Range};
 use proto::txn::{KeyError, Response, Timestamp, Write};
+use raft::ReadMode;
 
+use crate::cluster::{Cluster, UNLIMITED};
 use crate::trials::{World, commit, error, in_memory};
 
 /// Collects the keys from `start` to before `end`, one in each step. Returns the number of steps.
@@ -47,6 +49,15 @@ fn a_clean_region_only_moves_its_safe_point_until_it_is_written() {
     assert!(matches!(error(&world.run(commit(&["a"], 450))), KeyError::TooOld { .. }));
     world.run(commit(&["b"], 600));
     assert_eq!((collect(&mut world, ALL, 700), records(&world)), (3, 3));
+}
+
+#[test]
+fn a_leader_that_has_missed_its_timestamp_asks_again() {
+    let mut cluster = Cluster::open_on(in_memory, 1, ReadMode::Quorum, Some(UNLIMITED));
+    cluster.ticks(40);
+    cluster.leader(1);
+    cluster.timestamp = Some(100);
+    cluster.until("it has taken the timestamp", |cluster| cluster.timestamp.is_none());
 }
 
 #[test]

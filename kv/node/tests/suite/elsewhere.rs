@@ -227,6 +227,17 @@ fn it_reaches_a_leader_through_a_store_that_does() {
     assert!(matches!(store.forwarded(), (2, _, StoreMessage::Forward { relay: false, .. })));
 }
 
+#[test]
+fn it_looks_for_the_successor_of_a_leader_that_it_reaches_through_a_relay() {
+    let mut store = Store::open(0);
+    store.node.announced(StoreId(2), true);
+    (0..10).for_each(|_| store.tick());
+    store.hears(1, located(Some(2)));
+    store.messages.clear();
+    (0..20).for_each(|_| store.tick());
+    assert!(located_at(&mut store).contains(&1));
+}
+
 /// The leader's machine has frozen, so its connection still stands.
 #[test]
 fn it_sends_nothing_to_a_leader_whose_heartbeats_have_stopped() {

@@ -44,6 +44,8 @@ pub(super) struct Scheduling {
     sent: Option<Sent>,
     /// Whether the last request that ended was for a timestamp.
     sent_timestamp_last: bool,
+    /// Leaderships whose request for a timestamp has failed. It is repeated once the scheduler answers again.
+    postponed: BTreeMap<RegionId, Leadership>,
     /// Tick of the last heartbeat.
     last: u64,
     /// Led regions to report.
@@ -77,6 +79,7 @@ impl Scheduling {
             limits,
             sent: None,
             sent_timestamp_last: false,
+            postponed: BTreeMap::new(),
             last: 0,
             changed: BTreeSet::new(),
             generation: 0,
@@ -248,6 +251,7 @@ impl Scheduling {
         self.sent_timestamp_last = matches!(self.sent, Some(Sent::Timestamp(..)));
         match (self.sent.take(), response) {
             (Some(Sent::Heartbeat(_)), Some(Response::Heard(heard))) => {
+                parts.shards.wish_timestamps(std::mem::take(&mut self.postponed).into_values());
                 self.heard(parts, growth, *heard)
             }
             (Some(Sent::Heartbeat(lost)), _) => self.changed.extend(lost),
@@ -255,7 +259,10 @@ impl Scheduling {
                 parts.shards.timestamp_issued(first, since);
                 parts.router.timestamp_issued(Some(first));
             }
-            (Some(Sent::Timestamp(_)), _) => parts.router.timestamp_issued(None),
+            (Some(Sent::Timestamp(since)), _) => {
+                self.postponed.extend(since.into_iter().map(|it| (it.0, it)));
+                parts.router.timestamp_issued(None);
+            }
             (Some(Sent::Wait(job, key)), Some(Response::Deadlock(cycle))) => {
                 parts.shards.deadlocked(job, key, cycle)
             }

@@ -147,7 +147,10 @@ impl<R> Router<R> {
             StoreMessage::ReadIndex { id, .. } => {
                 let Some(reads) = self.questions.take_indexes(to, *id) else { return };
                 self.questions.count_unsent();
-                self.indexes_received(shards, to, reads, Vec::new());
+                for (region, readers) in reads.reads {
+                    self.topology.leads_no_more(region, to);
+                    readers.into_iter().for_each(|reader| self.retry_reader(region, reader, to));
+                }
             }
             StoreMessage::Forwarded { .. } | StoreMessage::ReadIndexes { .. } => {
                 self.unsent.keep(to, message, self.now.ticks);
@@ -311,7 +314,10 @@ impl<R> Router<R> {
                 {
                     self.readers.entry(region).or_default().extend(readers);
                 }
-                (Some(index), _) => shards.await_index(region, index, readers),
+                (Some(index), _) => {
+                    self.topology.granted(region);
+                    shards.await_index(region, index, readers);
+                }
                 (None, _) => {
                     self.topology.refused_by(region, from);
                     readers.into_iter().for_each(|reader| self.retry_reader(region, reader, from));

@@ -251,6 +251,11 @@ impl Topology {
         self.leads_no_more(region, store);
     }
 
+    /// Records that the leader of a region has granted a read index, and so agrees about the region.
+    pub(super) fn granted(&mut self, region: RegionId) {
+        self.refusals.forget(region);
+    }
+
     /// Forgets a store as the leader of a remote region, or as a relay, so that others are tried.
     pub(super) fn leads_no_more(&mut self, region: RegionId, store: StoreId) {
         if self.relay(region) == Some(store) {
@@ -342,6 +347,9 @@ impl Topology {
         keys.extend(leaderless.filter_map(|id| Some(self.directory.region(id)?.start.clone())));
         if self.now.is_multiple_of(REFRESH_TICKS) {
             keys.extend(self.doubtful_keys());
+            // Requests through a relay succeed also after an election, so none asks for the new leader.
+            let relayed = self.relays.keys().filter(|id| !self.is_local(**id));
+            keys.extend(relayed.filter_map(|id| Some(self.directory.region(*id)?.start.clone())));
         }
         // In turns, or the regions that have lost their quorum would keep the others from being found.
         let mut keys = Vec::from_iter(keys);

@@ -63,6 +63,15 @@ impl CommitTimestamps {
         std::mem::take(&mut self.wanted).into_values().collect()
     }
 
+    /// Takes back the leaderships of a request that has failed, unless they are outdated by later ones.
+    pub(super) fn want_again(&mut self, leaderships: impl Iterator<Item = Leadership>) {
+        for leadership in leaderships {
+            if self.known.get(&leadership.0).is_none_or(|known| *known < leadership) {
+                self.wanted.entry(leadership.0).or_insert(leadership);
+            }
+        }
+    }
+
     /// Takes a timestamp that was requested during these leaderships.
     pub(super) fn learn(&mut self, ts: Timestamp, during: Vec<Leadership>) {
         self.read_at(ts);
