@@ -38,7 +38,8 @@ struct Known {
     end: Bytes,
     /// The `HOST:PORT` of the leader; `None` if it takes no clients.
     leader: Option<Arc<str>>,
-    fetched: Instant,
+    /// `None` once its leader has failed.
+    fetched: Option<Instant>,
 }
 
 impl Leaders {
@@ -46,7 +47,7 @@ impl Leaders {
     pub(crate) fn of_key(&self, key: &[u8]) -> (Option<Arc<str>>, bool) {
         let (mut state, now) = (self.0.lock(), Instant::now());
         let known = state.of_key(key);
-        let is_fresh = known.is_some_and(|known| now < known.fetched + REFRESH);
+        let is_fresh = known.and_then(|known| known.fetched).is_some_and(|it| now < it + REFRESH);
         let leader = known.and_then(|known| known.leader.clone());
         let leader = leader.filter(|it| state.failed.get(it).is_none_or(|until| *until <= now));
         let must_look_up = !is_fresh && state.not_before.is_none_or(|moment| moment <= now);
@@ -56,20 +57,29 @@ impl Leaders {
         (leader, must_look_up)
     }
 
-    /// Returns up to `limit` first keys of regions within a range, from its start or from its end.
+    /// Returns up to `limit` first keys of regions within a range, from its start or from its end. `None` if the region at
+    /// its start is unknown.
     pub(crate) fn bounds(
         &self,
         (start, end): (&[u8], &[u8]),
         reverse: bool,
         limit: usize,
-    ) -> Vec<Bytes> {
-        if start >= end {
-            return Vec::new();
-        }
+    ) -> Option<Vec<Bytes>> {
         let state = self.0.lock();
+        let first = state.of_key(start)?;
+        if start >= end {
+            return Some(Vec::new());
+        }
         let within = state.known.range::<[u8], _>((Bound::Excluded(start), Bound::Excluded(end)));
-        let keys = within.map(|(key, _)| key.clone());
-        if reverse { keys.rev().take(limit).collect() } else { keys.take(limit).collect() }
+        // An unknown region begins where a known one ends.
+        let gap = |known: &Known| {
+            let is_gap =
+                !known.end.is_empty() && known.end < end && state.of_key(&known.end).is_none();
+            is_gap.then(|| known.end.clone())
+        };
+        let later = within.flat_map(|(key, known)| [Some(key.clone()), gap(known)]).flatten();
+        let keys = gap(first).into_iter().chain(later);
+        Some(if reverse { keys.rev().take(limit).collect() } else { keys.take(limit).collect() })
     }
 
     /// Takes the scheduler's answer to the lookup of a key.
@@ -89,19 +99,21 @@ impl Leaders {
             if end.is_empty() || start < end {
                 state.known.extract_if(inside, |_, _| true).for_each(drop);
                 let leader = addresses.get(&report.leader.store).cloned();
-                state.known.insert(start, Known { end, leader, fetched });
+                state.known.insert(start, Known { end, leader, fetched: Some(fetched) });
             }
         }
         state.failed.retain(|_, until| fetched < *until);
-        if state.of_key(key).is_some_and(|known| known.fetched == fetched) {
+        if state.of_key(key).is_some_and(|known| known.fetched == Some(fetched)) {
             state.not_before = None;
         }
     }
 
-    /// Forgets the regions of a store that has failed or does not lead, and avoids the store for a while.
+    /// Forgets what a store leads, and avoids it for a while. The bounds of its regions still hold.
     pub(crate) fn failed(&self, leader: &str) {
         let mut state = self.0.lock();
-        state.known.retain(|_, known| known.leader.as_deref() != Some(leader));
+        for known in state.known.values_mut().filter(|it| it.leader.as_deref() == Some(leader)) {
+            (known.leader, known.fetched) = (None, None);
+        }
         state.failed.insert(leader.into(), Instant::now() + PAUSE);
     }
 }
@@ -111,5 +123,38 @@ impl State {
         let (_, known) =
             self.known.range::<[u8], _>((Bound::Unbounded, Bound::Included(key))).next_back()?;
         (known.end.is_empty() || key < &known.end[..]).then_some(known)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn leaders(regions: &[(&'static str, &'static str)]) -> Leaders {
+        let leaders = Leaders::default();
+        for (start, end) in regions {
+            let known = Known {
+                end: (*end).into(),
+                leader: Some((*start).into()),
+                fetched: Some(Instant::now()),
+            };
+            leaders.0.lock().known.insert((*start).into(), known);
+        }
+        leaders
+    }
+
+    #[test]
+    fn the_bounds_of_regions_outlive_their_leader() {
+        let leaders = leaders(&[("a", "c"), ("c", "e"), ("e", "")]);
+        leaders.failed("c");
+        assert_eq!(leaders.bounds((b"b", b"z"), false, 9).unwrap(), ["c", "e"]);
+        assert_eq!(leaders.of_key(b"d"), (None, true));
+    }
+
+    #[test]
+    fn an_unknown_region_begins_where_a_known_one_ends() {
+        let leaders = leaders(&[("a", "c"), ("e", "g")]);
+        assert_eq!(leaders.bounds((b"b", b"z"), true, 9).unwrap(), ["g", "e", "c"]);
+        assert_eq!(leaders.bounds((b"d", b"z"), false, 9), None);
     }
 }

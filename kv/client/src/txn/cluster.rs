@@ -112,9 +112,10 @@ impl Cluster for Client {
         reverse: bool,
         limit: usize,
     ) -> Option<Vec<Bytes>> {
-        self.leader_of(start)?;
+        // This has the regions looked up if they are missing or old.
+        self.leader_of(start);
         let range = (&keys::encode_key(start)[..], &keys::encode_key(end)[..]);
-        let bounds = self.leaders().bounds(range, reverse, limit);
+        let bounds = self.leaders().bounds(range, reverse, limit)?;
         Some(bounds.iter().filter_map(|it| Some(keys::decode_key(it)?.0)).collect())
     }
 }
