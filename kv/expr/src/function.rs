@@ -189,6 +189,21 @@ impl Function {
             )
     }
 
+    /// Whether it is known to pass over its arguments only once, and to return no more than one of them.
+    pub fn is_linear(&self) -> bool {
+        self.is_coalesce()
+            || matches!(
+                self.name(),
+                "enum_number"
+                    | "isnull"
+                    | "length"
+                    | "char_length"
+                    | "left"
+                    | "right"
+                    | "substring"
+            )
+    }
+
     /// Returns the length of a plain pattern and of a text whose search takes as long as this call; 0 if it is no search.
     pub fn search_bytes(&self, arguments: &[Value]) -> usize {
         if self.names.starts_with("regexp_") { regexp::steps(arguments).isqrt() } else { 0 }

@@ -76,6 +76,8 @@ pub(crate) struct Resources<'a> {
     pub(crate) concat_bytes_max: usize,
     pub(crate) mode: SqlMode,
     pub(crate) zone: Zone,
+    /// The time of the statement, in UTC.
+    pub(crate) now: chrono::NaiveDateTime,
     pub(crate) locks: &'a NamedLocks,
     /// Whether scans are sent with programs.
     pub(crate) pushes_down: bool,
@@ -129,6 +131,8 @@ pub(crate) struct Executor<'a> {
     related: HashSet<u64>,
     /// The children of the rows that it is deleting, as far as they were fetched together; `None` unless it is a `DELETE`.
     children: Option<children::Children>,
+    /// Number of times that it has fetched such children.
+    listings: usize,
     /// Whether a foreign key has changed rows, which the statement may have found before.
     has_cascaded: bool,
     /// The argument of the last `LAST_INSERT_ID(expr)`.
@@ -170,6 +174,7 @@ impl<'a> Executor<'a> {
             references: None,
             related: HashSet::new(),
             children: None,
+            listings: 0,
             has_cascaded: false,
             insert_id: None,
             found_rows: None,

@@ -39,7 +39,8 @@ pub(super) static ALL: &[Function] = &[
         .warning_if(has_invalid_date),
     // The number of an ENUM value, given all members of its type. That of the empty value is 0.
     Strict.of("enum_number", 2..=MANY, INT, |a| {
-        ok((1..a.len()).find(|at| a[0].to_text() == a[*at].to_text()).unwrap_or(0))
+        let word = a[0].to_text();
+        ok((1..a.len()).find(|at| word == a[*at].to_text()).unwrap_or(0))
     }),
     Total.of("field", 2..=MANY, INT, |a| {
         ok((1..a.len()).find(|at| is_equal(&a[0], &a[*at])).unwrap_or(0))

@@ -9,7 +9,7 @@ use crate::function::Function;
 use crate::program::{Expr, Never, Position, Program};
 use crate::row;
 
-/// Maximum bytes of the arguments of a call. Some functions take their square.
+/// Maximum bytes of the arguments of a call that may take their square.
 const ARGUMENT_BYTES_MAX: usize = 8 << 10;
 
 /// The store leaves a row to the server.
@@ -98,10 +98,13 @@ impl Evaluator<Position, Never> for Inputs<'_> {
     ) -> Result<(Value, Option<Error>), Undecided> {
         let values = arguments.iter().map(|it| self.eval(it)).collect::<Result<Vec<_>, _>>()?;
         let bytes = values.iter().map(Value::memory_bytes).sum::<usize>();
-        if bytes > ARGUMENT_BYTES_MAX {
+        if function.is_linear() {
+            self.burn(bytes / 64)?;
+        } else if bytes > ARGUMENT_BYTES_MAX {
             return Err(Undecided);
+        } else {
+            self.burn(bytes * bytes / 256)?;
         }
-        self.burn(bytes * bytes / 256)?;
         Ok(function.apply(&values, ty)?)
     }
 

@@ -46,6 +46,7 @@ impl Executor<'_> {
         {
             return Ok(());
         }
+        self.listings += 1;
         let mut parents = vec![(table, rows.cloned().collect::<Vec<Row>>())];
         while let Some((table, rows)) = parents.pop() {
             for link in references.to(table) {

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use super::Executor;
 use super::random::Sequence;
-use crate::datum::Value;
+use super::{Executor, Resources};
+use crate::datum::{Value, time};
 use crate::error::{Result, bail, error};
 
 /// Approximate memory of a call in the journal, in bytes.
@@ -22,6 +22,13 @@ impl Executor<'_> {
             ("missing_default", [name, value]) => self
                 .warn(error!(NoDefault, "Field '{name}' doesn't have a default value"))
                 .map(|()| value.clone())?,
+            ("written_now", [digits]) => {
+                let (Resources { zone, now, .. }, digits) =
+                    (self.resources, digits.to_int().clamp(0, 6) as u8);
+                let micros = time::to_micros(zone.local(now).unwrap_or(now));
+                let now = time::from_micros(micros - micros % time::resolution(digits));
+                now.map_or(Value::Null, |it| Value::DateTime(it, digits))
+            }
             ("seeded_rand", [seed]) => Sequence::new(seed).draw().into(),
             ("seeded_rand", [seed, call]) => {
                 let sequence = self.sequences.entry(call.to_int());

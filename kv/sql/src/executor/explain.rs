@@ -158,7 +158,9 @@ impl Executor<'_> {
         }
         let is_covered = self.is_covered(scan);
         keys.extend(is_covered.then(|| "index only".to_owned()));
-        let is_pushed = self.resources.pushes_down && (scan.index.is_none() || is_covered);
+        let is_pushed = self.resources.pushes_down
+            && (scan.index.is_none() || is_covered)
+            && !self.txn.as_deref().is_some_and(|it| it.is_serializable());
         keys.extend(is_pushed.then(|| pushed_line(scan)).flatten());
         let title = format!(
             "{method} of {}{name}{}",

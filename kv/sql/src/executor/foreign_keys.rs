@@ -7,6 +7,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::Executor;
+use super::children::Children;
 use crate::catalog::{Action, IndexState, Link, Parent, References, Table};
 use crate::codec::key;
 use crate::codec::range::KeyRange;
@@ -78,12 +79,16 @@ impl<'a> Executor<'a> {
         versions: Versions<'_>,
         rank_max: usize,
     ) -> Result<bool> {
-        let mark = self.txn()?.mark();
+        let (mark, listings) = (self.txn()?.mark(), self.listings);
         match self.cascade(references, table, versions, rank_max, &mut Path::new()) {
             Err(error)
                 if matches!(error.cause, Cause::RowIsReferenced | Cause::NoReferencedRow) =>
             {
                 self.txn()?.undo_to(mark);
+                // Lists that were fetched meanwhile lack the rows that are back.
+                if self.listings > listings {
+                    self.children.iter_mut().for_each(Children::clear);
+                }
                 self.reject(error).map(|()| false)
             }
             result => result.map(|()| true),

@@ -28,7 +28,7 @@ impl Executor<'_> {
         Ok(cursor)
     }
 
-    /// Returns the program of a scan; `None` if it is too large. If the pairs are merged with the transaction's own
+    /// Returns the program of a scan, or a plain one if that is too large. If the pairs are merged with the transaction's own
     /// writes, the stores cannot tell which rows come first or belong together.
     pub(super) fn program(
         &mut self,
@@ -65,7 +65,9 @@ impl Executor<'_> {
         let columns = inputs.into_iter().map(|at: usize| &source.table.columns[at]);
         program.inputs = columns.map(|it| (it.id, it.ty.clone(), it.initial_value())).collect();
         // Even an empty program makes the store take its faster way.
-        Some(program.encode()).filter(|it| it.len() <= program::BYTES_MAX)
+        Some(program.encode())
+            .filter(|it| it.len() <= program::BYTES_MAX)
+            .or_else(|| self.plain_program())
     }
 
     /// Converts a column of the table to an input, whose positions are listed in `inputs`, and the rest to constants.

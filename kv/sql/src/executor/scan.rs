@@ -9,13 +9,14 @@ use expr::program::decode_group;
 use super::fetched::joined;
 use super::memory::Reservation;
 use super::program::span_of;
+use super::turning::reverse_ties;
 use super::{Consumer, Evaluator, Executor};
 use crate::catalog::Column;
 use crate::codec::key;
 use crate::codec::range::{self, KeyRange};
 use crate::datum::{Type, Value};
 use crate::error::{Kind, Result};
-use crate::plan::{Bounds, Reduction, Scan};
+use crate::plan::{Bounds, Reduction, Scan, is_coarse};
 use crate::store::Cursor;
 use crate::store::rows::{Row, checked};
 
@@ -31,7 +32,9 @@ impl<'a> Executor<'a> {
         self.note_scan(scan.source.table.id);
         let certain = scan.bounds_before_subquery();
         let (mut ranges, _memory, is_point_get) = match self.held_ranges(scan) {
-            Ok(Some((ranges, memory))) => (ranges, Some(memory), scan.is_point_get()),
+            Ok((ranges, memory)) => {
+                (ranges, Some(memory), scan.is_point_get() && !self.has_coarse_key(scan)?)
+            }
             Err(error) if error.kind != Kind::OutOfMemory || certain.len() == scan.bounds.len() => {
                 return Err(error);
             }
@@ -41,14 +44,17 @@ impl<'a> Executor<'a> {
         if ranges.is_empty() {
             return Ok(true);
         }
-        if let Some(columns) = scan.turn {
-            return self.scan_turning((scan, columns), ranges, consume);
-        }
         if let Some(mut pairs) = self.fetched_pairs(scan, &ranges) {
             if scan.is_reverse {
                 pairs.reverse();
             }
+            if let Some(columns) = scan.turn {
+                reverse_ties(scan, columns, &mut pairs)?;
+            }
             return self.produce_all(scan, &pairs, consume);
+        }
+        if let Some(columns) = scan.turn {
+            return self.scan_turning((scan, columns), ranges, consume);
         }
         if let Some(leap) = scan.leap {
             return self.leap((scan, leap), ranges, consume);
@@ -80,18 +86,21 @@ impl<'a> Executor<'a> {
         Ok(true)
     }
 
-    /// Returns the ranges of a scan, and their memory; `None` if the values of a subquery cannot be its keys.
-    fn held_ranges(&mut self, scan: &Scan) -> Result<Option<(Vec<KeyRange>, Reservation)>> {
-        for (at, bounds) in scan.boundable_columns().zip(&scan.bounds) {
-            if self.has_coarse_value(bounds, &scan.source.table.columns[at].ty)? {
-                return Ok(None);
-            }
-        }
+    /// Returns the ranges of a scan, and their memory.
+    fn held_ranges(&mut self, scan: &Scan) -> Result<(Vec<KeyRange>, Reservation)> {
         let (ranges, mut memory) = (self.key_ranges(scan)?, self.memory.sibling());
-        memory.add(ranges.len() * RANGE_BYTES).map(|()| Some((ranges, memory)))
+        memory.add(ranges.len() * RANGE_BYTES).map(|()| (ranges, memory))
     }
 
-    /// Whether a subquery has a double that equals several integers of a column, so that a lookup would miss some.
+    fn has_coarse_key(&mut self, scan: &Scan) -> Result<bool> {
+        let columns = scan.boundable_columns().map(|at| &scan.source.table.columns[at].ty);
+        let is_fine = self.each(columns.zip(&scan.bounds), |executor, (ty, bounds)| {
+            Ok(!executor.has_coarse_value(bounds, ty)?)
+        });
+        Ok(!is_fine?)
+    }
+
+    /// Whether a subquery has a double that equals several integers of a column, and so stands for a range.
     fn has_coarse_value(&mut self, bounds: &Bounds, ty: &Type) -> Result<bool> {
         match bounds {
             Bounds::All(parts) | Bounds::Any(parts) if bounds.has_subquery() => {
@@ -101,9 +110,7 @@ impl<'a> Executor<'a> {
                 if matches!(*ty, Type::INT | Type::UNSIGNED)
                     && subquery.query.fields[*at].ty == Type::Double =>
             {
-                let is_coarse =
-                    |it: &Value| it.to_double().abs() >= (1_u64 << f64::MANTISSA_DIGITS) as f64;
-                Ok(self.values_of(subquery, *at, ty)?.iter().any(is_coarse))
+                Ok(self.values_of(subquery, *at, ty)?.iter().any(|it| is_coarse(it, ty)))
             }
             _ => Ok(false),
         }
@@ -260,7 +267,7 @@ impl<'a> Executor<'a> {
             || key::row_key(table.id, &[]),
             |at| key::index_prefix(table.id, table.indexes[at].id),
         );
-        let mut ranges = vec![KeyRange::with_prefix(prefix)];
+        let (mut ranges, bounds_len) = (vec![KeyRange::with_prefix(prefix)], bounds.len());
         for (depth, (at, bounds)) in scan.boundable_columns().zip(bounds).enumerate() {
             let Column { ty, is_not_null, .. } = &table.columns[at];
             let column = bounds.ranges(ty, &mut |simple| match simple {
@@ -275,6 +282,9 @@ impl<'a> Executor<'a> {
                 };
             ranges =
                 ranges.iter().flat_map(|point| column.iter().map(|it| under(point, it))).collect();
+            if depth + 1 < bounds_len && self.has_coarse_value(bounds, ty)? {
+                break;
+            }
         }
         Ok(ranges)
     }

@@ -3,6 +3,8 @@
 //! Keys that are equal in the first columns are *ties*. Those within a page are reversed in memory. Ties that fill a page are read from
 //! their other end, so a queue with a few priorities costs one more request than a plain scan, however long it is.
 
+use bytes::Bytes;
+
 use super::leap::prefix_of;
 use super::scan::FETCH_ROWS;
 use super::{Consumer, Executor};
@@ -69,4 +71,20 @@ impl<'a> Executor<'a> {
         }
         Ok(true)
     }
+}
+
+/// Reverses each run of pairs that are equal in the first columns.
+pub(super) fn reverse_ties(
+    scan: &Scan,
+    columns: usize,
+    mut pairs: &mut [(Bytes, Bytes)],
+) -> Result<()> {
+    while let Some((first, _)) = pairs.first() {
+        let prefix = prefix_of(scan, columns, first)?;
+        let count = pairs.iter().take_while(|it| it.0.starts_with(prefix)).count();
+        let (ties, rest) = pairs.split_at_mut(count);
+        ties.reverse();
+        pairs = rest;
+    }
+    Ok(())
 }

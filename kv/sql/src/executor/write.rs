@@ -122,9 +122,6 @@ impl Executor<'_> {
             self.children = (!self.txn()?.is_serializable()).then(Children::new);
             let mut is_fetched = false;
             for (position, &(at, [ref row])) in batch.iter().enumerate() {
-                let ahead =
-                    batch[position..].iter().take_while(|it| it.0 == at).map(|(_, [row])| row);
-                self.prefetch_children(&targets[at].table, ahead)?;
                 // After a cascade, each row is read again.
                 if self.has_cascaded && !std::mem::replace(&mut is_fetched, true) {
                     let keys = batch[position..].iter().map(|(_, [row])| row.key.clone());
@@ -136,6 +133,8 @@ impl Executor<'_> {
                     && (current.values == row.values
                         || self.is_selected(rows, &targets[at], &current)?)
                 {
+                    let ahead = batch[position..].iter().take_while(|it| it.0 == at);
+                    self.prefetch_children(table, ahead.map(|(_, [row])| row))?;
                     changes.affected += u64::from(self.write_row(table, Some(&current), None)?);
                 }
             }

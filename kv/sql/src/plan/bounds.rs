@@ -111,9 +111,9 @@ impl Bounds {
             Bounds::Compare(comparison, _) => {
                 values(self)?.iter().filter_map(|it| compared(*comparison, it, ty)).collect()
             }
-            Bounds::Among(..) => range::union(
-                values(self)?.iter().filter_map(|it| compared(Comparison::Eq, it, ty)).collect(),
-            ),
+            Bounds::Among(..) => {
+                range::union(values(self)?.iter().filter_map(|it| around(it, ty)).collect())
+            }
         })
     }
 }
@@ -127,6 +127,22 @@ fn complement(excluded: Vec<KeyRange>) -> Vec<KeyRange> {
     }
     rest.push(KeyRange { start, end });
     range::union(rest)
+}
+
+/// Whether a value is a double that several integers of a column equal.
+pub(crate) fn is_coarse(value: &Value, ty: &Type) -> bool {
+    matches!(*ty, Type::INT | Type::UNSIGNED)
+        && matches!(value, Value::Double(it) if it.abs() >= (1_u64 << f64::MANTISSA_DIGITS) as f64)
+}
+
+/// Returns a range with all values of a column that equal a value. Unless that is [coarse](is_coarse), it has no others.
+fn around(value: &Value, ty: &Type) -> Option<KeyRange> {
+    if !is_coarse(value, ty) {
+        return compared(Comparison::Eq, value, ty);
+    }
+    let [low, high] = [f64::next_down, f64::next_up]
+        .map(|next| key::stored(&ty.cast(next(value.to_double()).into()), ty));
+    Some(KeyRange::between(Included(&low), Included(&high)))
 }
 
 /// Returns the values of a column that satisfy a comparison with a value, which may be of another type.

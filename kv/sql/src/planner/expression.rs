@@ -148,7 +148,7 @@ impl Planner<'_> {
         if let Expr::Arithmetic(_, pair, _) = &mut planned
             && !pair.iter().all(folding::is_constant)
         {
-            sources.iter().zip(&mut **pair).for_each(|(source, it)| self.refer_integer(source, it));
+            sources.iter().zip(&mut **pair).for_each(|(source, it)| self.refer_exact(source, it));
         }
         Ok(planned)
     }

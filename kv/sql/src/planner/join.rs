@@ -229,6 +229,7 @@ impl Join {
         let (mut plan, mut joined, mut is_ordered) = (None, owners.outer(), true);
         // The order that is left for the next relation, while all before it have one row each.
         let mut open = Some(wanted.order.to_vec());
+        let mut runs_once = !is_repeated;
         while !pending.is_empty() {
             let is_single = |(own, _, relation): &(Set, Set, Relation)| {
                 let usable = conditions
@@ -255,6 +256,7 @@ impl Join {
             joined |= own;
             let usable = conditions
                 .extract_if(.., |(set, _)| *set & !joined == 0)
+                .inspect(|(set, _)| runs_once &= set & owners.outer() == 0)
                 .map(|(_, it)| it)
                 .collect();
             if let Some((order, slots)) = open.as_mut().zip(single.map(|_| relation.slots())) {
@@ -264,7 +266,10 @@ impl Join {
                 Some(order) => {
                     let right;
                     let wanted = Wanted { order: &order, ..wanted };
-                    (right, is_ordered) = relation.plan(environment, usable, wanted, is_repeated);
+                    (right, is_ordered) = match runs_once {
+                        true => relation.plan_once(environment, usable, wanted),
+                        false => relation.plan(environment, usable, wanted, is_repeated),
+                    };
                     is_ordered |= order.is_empty();
                     right
                 }

@@ -21,8 +21,14 @@ impl Planner<'_> {
         pair: [&ast::Expr; 2],
     ) -> Result<Expr> {
         let has_subquery = pair.iter().any(|it| matches!(it, ast::Expr::Subquery(_)));
-        let plan = if has_subquery { Self::rounded_row } else { Self::row };
-        let (mut left, mut right) = (plan(self, pair[0])?, plan(self, pair[1])?);
+        let mut plan = |own: &ast::Expr, other| match (own, columns(other).len()) {
+            (ast::Expr::Subquery(query), width @ 2..=ORDERED_COLUMNS_MAX) => {
+                self.row_subquery(query, width)
+            }
+            _ if has_subquery => self.rounded_row(own),
+            _ => self.row(own),
+        };
+        let (mut left, mut right) = (plan(pair[0], pair[1])?, plan(pair[1], pair[0])?);
         self.type_compared(pair[0], &mut left, &right);
         self.type_compared(pair[1], &mut right, &left);
         let is_zero = |it: &Expr| self.is_zero_date(it);

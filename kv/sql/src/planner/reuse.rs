@@ -10,8 +10,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use client::Timestamp;
 
-use super::Planner;
+use super::{Planner, operand};
+use crate::catalog::Column;
 use crate::datum::{Charset, Type, Value};
+use crate::error::Result;
 use crate::plan::{Expr, search};
 use crate::syntax::ast;
 
@@ -140,6 +142,26 @@ impl Planner<'_> {
         }
     }
 
+    /// Plans the value of a column if it is just `NOW()`, so that each execution has its own.
+    pub(super) fn written_now(&self, value: &ast::Expr, column: &Column) -> Result<Option<Expr>> {
+        let ast::Expr::Call(call) = value else { return Ok(None) };
+        let digits = match call.arguments[..] {
+            [] => 0,
+            [ast::Expr::Literal(Value::Int(digits @ 0..=6))] => digits,
+            _ => return Ok(None),
+        };
+        let is_now =
+            matches!(&*call.name, "now" | "current_timestamp" | "localtime" | "localtimestamp")
+                && call.over.is_none()
+                && !call.is_distinct
+                && call.order.is_empty();
+        let is_deferred =
+            is_now && column.ty.is_moment() && !self.environment.dependencies.keeps_constants.get();
+        is_deferred
+            .then(|| operand::call("written_now", vec![Expr::Constant(Value::Int(digits))]))
+            .transpose()
+    }
+
     /// Plans a number of branches. Among many, parameters stay constants, by which a [search tree](search) is sorted.
     pub(super) fn branches<T>(&mut self, count: usize, plan: impl FnOnce(&mut Self) -> T) -> T {
         let before = self.environment.dependencies.keeps_constants.get();
@@ -178,9 +200,9 @@ impl Planner<'_> {
         }
     }
 
-    /// Does that for an operand of arithmetic, if it is an integer.
-    pub(super) fn refer_integer(&self, source: &ast::Expr, planned: &mut Expr) {
-        if matches!(planned, Expr::Constant(Value::Int(_))) {
+    /// Does that for an operand of arithmetic, if it is an exact number.
+    pub(super) fn refer_exact(&self, source: &ast::Expr, planned: &mut Expr) {
+        if matches!(planned, Expr::Constant(Value::Int(_) | Value::Decimal(_))) {
             self.refer(source, planned);
         }
     }

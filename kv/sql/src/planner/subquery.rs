@@ -10,7 +10,7 @@ use super::selected::Selected;
 use super::source::with_inlined_literals;
 use super::stages::Stages;
 use super::{Planner, semijoin};
-use crate::error::Result;
+use crate::error::{Error, Result};
 use crate::plan::{Expr, Operator, Query, Subquery, Test};
 use crate::syntax::ast::{self, Comparison};
 
@@ -30,6 +30,24 @@ impl Planner<'_> {
             return Err(operand_columns(1));
         }
         Ok(Expr::Subquery(Arc::new(subquery), Vec::new()))
+    }
+
+    /// Plans a subquery that is compared with a row, as one scalar subquery for each column. Keys can then serve the comparison.
+    pub(super) fn row_subquery(&mut self, query: &ast::Query, width: usize) -> Result<Vec<Expr>> {
+        let column = |at: usize| {
+            let (draws, (mut subquery, _)) = (self.draws, self.subquery(query, Test::Scalar, &[])?);
+            if subquery.query.fields.len() != width {
+                return Err(operand_columns(width));
+            }
+            if self.draws > draws {
+                return Err(Error::unsupported(
+                    "RAND() and the like in a subquery that is compared with a row",
+                ));
+            }
+            subquery.query.fields = vec![subquery.query.fields.swap_remove(at)];
+            Ok(Expr::Subquery(Arc::new(subquery), Vec::new()))
+        };
+        (0..width).map(column).collect()
     }
 
     pub(super) fn exists(&mut self, query: &ast::Query) -> Result<Expr> {

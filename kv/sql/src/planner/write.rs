@@ -168,7 +168,8 @@ impl Planner<'_> {
         let (mut on_update, mut generated, mut checks) = (Vec::new(), Vec::new(), Vec::new());
         for (at, column) in source.table.columns.iter().enumerate() {
             if let Some(text) = &column.on_update {
-                on_update.push((at, self.stored(text, Vec::new())?));
+                let now = self.written_now(&syntax::expression(text)?, column)?;
+                on_update.push((at, now.map_or_else(|| self.stored(text, Vec::new()), Ok)?));
             }
             if let Some(it) = &column.generated {
                 let expr = assigned(self.generated(&source, it)?, &column.ty);
@@ -280,7 +281,16 @@ impl Planner<'_> {
     }
 
     pub(super) fn column_value(&mut self, value: &ast::Expr, column: &Column) -> Result<Expr> {
+        if let Some(now) = self.written_now(value, column)? {
+            return Ok(assigned(now, &column.ty));
+        }
         match (value, &column.default) {
+            (ast::Expr::Default, Some(text))
+                if column.ty.is_moment()
+                    && let Some(now) = self.written_now(&syntax::expression(text)?, column)? =>
+            {
+                Ok(assigned(now, &column.ty))
+            }
             (ast::Expr::Default, Some(text)) => self.default_of(column, text),
             (ast::Expr::Default, None)
                 if !(column.is_not_null || column.needs_value)

@@ -171,6 +171,7 @@ impl Session {
                 .clamp(4, PACKET_BYTES_MAX as u64) as usize,
             mode: self.variables.mode(),
             zone: self.variables.zone(),
+            now: chrono::Utc::now().naive_utc(),
             locks: &self.locks,
             pushes_down: self.variables.is_on("tinysql_pushdown"),
         }
@@ -235,7 +236,9 @@ impl Session {
         txn: Option<&'a mut Txn>,
     ) -> Executor<'a> {
         self.locks.journal.begin_run();
-        Executor::new(self.resources(), txn, planned.slots)
+        let mut resources = self.resources();
+        resources.now = planned.now.unwrap_or(resources.now);
+        Executor::new(resources, txn, planned.slots)
             .with(request.parameters, &planned.read_slots)
             .enforcing(
                 planned

@@ -35,6 +35,8 @@ pub(super) struct Planned {
     pub(super) is_single_get: bool,
     /// Of a write: the foreign keys of its catalog.
     pub(super) references: Option<Arc<References>>,
+    /// The time of its statement, if it serves only one and may contain that time.
+    pub(super) now: Option<chrono::NaiveDateTime>,
 }
 
 /// The transaction for which a statement is planned.
@@ -224,7 +226,8 @@ fn plan(environment: Environment<'_>, data: &Data) -> Result<(Planned, usize)> {
     let is_single_get = planner.tables == 1 && statement.is_single_get();
     let references = (planner.locks_exclusively || !matches!(statement, Statement::Query(_)))
         .then(|| environment.catalog.references().clone());
+    let now = environment.dependencies.is_transient().then_some(environment.now);
     let planned =
-        Planned { statement, slots, read_slots, outputs, columns, is_single_get, references };
+        Planned { statement, slots, read_slots, outputs, columns, is_single_get, references, now };
     Ok((planned, planner.size()))
 }

@@ -1,7 +1,7 @@
 //! The text of a statement with `?` for the values that vary between its executions: [`Template`].
 //!
 //! Many drivers send each statement as text. Those with the same template are parsed and planned once. A literal is replaced
-//! only where a parameter means the same: as an operand of a comparison or a sum after `WHERE` or `SET`, and as a whole
+//! only where a parameter means the same: as an operand of a comparison, a sum or a difference after `WHERE` or `SET`, and as a whole
 //! value in the rows of `INSERT`. Elsewhere it may name a column of the result, a position, or a part of a type.
 
 use super::Dialect;
@@ -51,7 +51,7 @@ impl Template {
                 // After a dot, a keyword is a name.
                 Token::Word(_) if *before == Token::Symbol(".") => {}
                 Token::Word(_) => clause = clause.after(token, depth),
-                Token::Literal(literal @ (Value::Int(_) | Value::Text(..)))
+                Token::Literal(literal @ (Value::Int(_) | Value::Decimal(_) | Value::Text(..)))
                     if clause.varies(before, after, depth) =>
                 {
                     template.text.extend([&text[copied..span.start], b" ? "].into_iter().flatten());
@@ -84,7 +84,7 @@ impl Clause {
         match self {
             Clause::Conditions => {
                 let is_operator =
-                    before.is_any(&["=", "<>", "<", "<=", ">", ">=", "+", "BETWEEN", "AND"]);
+                    before.is_any(&["=", "<>", "<", "<=", ">", ">=", "+", "-", "BETWEEN", "AND"]);
                 // Adjacent strings are one.
                 is_operator && !matches!(after, Token::Literal(_))
             }

@@ -47,6 +47,29 @@ fn prepared_and_repeated_statements_are_planned_once() {
 }
 
 #[test]
+fn statements_with_prices_and_times_of_change_are_planned_once() {
+    let mut session = Stores::new(100).connect();
+    let table = "CREATE TABLE t (id INT PRIMARY KEY, price DECIMAL(9, 2), seen DATETIME(6), \
+        made TIMESTAMP(6) DEFAULT CURRENT_TIMESTAMP(6), changed DATETIME(6) DEFAULT NOW(6) ON UPDATE NOW(6))";
+    execute(&mut session, &format!("{table}; SET time_zone = '+05:30'")).unwrap();
+    let before = plans(&mut session);
+    for id in 0..20 {
+        execute(&mut session, &format!("INSERT INTO t (id, price) VALUES ({id}, {id}.75)"))
+            .unwrap();
+        let update = format!("UPDATE t SET price = price - {id}.25, seen = NOW(6) WHERE id = {id}");
+        execute(&mut session, &update).unwrap();
+    }
+    let (after, later) = (plans(&mut session), plans(&mut session));
+    assert_eq!(after - before - (later - after), 2);
+    let summary = "SELECT SUM(price), COUNT(DISTINCT made), SUM(made < changed AND changed = seen), \
+        SUM(made BETWEEN NOW(6) - INTERVAL 10 MINUTE AND NOW(6)) FROM t";
+    assert_eq!(run(&mut session, summary), "10.00 | 20 | 20 | 20");
+    // The planner computes this sum, from the same time.
+    let mixed = "UPDATE t SET seen = NOW(6) + INTERVAL 0 SECOND; SELECT SUM(seen = changed) FROM t";
+    assert_eq!(run(&mut session, mixed), "20");
+}
+
+#[test]
 fn a_kept_plan_gives_the_result_of_a_new_one_for_any_parameters() {
     let (mut session, rng) = (Stores::new(5).connect(), &mut StdRng::seed_from_u64(1));
     let keys = "y YEAR, e ENUM('a', '2'), PRIMARY KEY (id), KEY (i), KEY (s), KEY (d), KEY (t)";
@@ -67,6 +90,7 @@ fn a_kept_plan_gives_the_result_of_a_new_one_for_any_parameters() {
             "SELECT id FROM t WHERE $ = ? OR ? > $ ORDER BY id",
             "SELECT id FROM t WHERE $ BETWEEN ? AND ? ORDER BY id",
             "SELECT $ + ?, ? FROM t WHERE id = 3",
+            "SELECT ? - $, $ * ? FROM t WHERE id = 4",
             "SELECT id FROM t WHERE $ LIKE ? OR $ IN (?) ORDER BY id",
             "UPDATE t SET $ = ? WHERE id = ?",
         ] {

@@ -125,6 +125,10 @@ fn statement(rng: &mut StdRng, id: usize) -> String {
                 (if rng.random_ratio(1, 2) { "TRUE" } else { &filter }, rng.random_range(1..30));
             format!("SELECT id FROM $ x WHERE {filter} ORDER BY {order} LIMIT {count}")
         }
+        15 => format!(
+            "SELECT y.id, (SELECT x.id FROM $ x WHERE x.i = y.i ORDER BY x.s {direction}, x.id {} LIMIT 1) FROM $ y ORDER BY y.id",
+            pick(rng, &[&["ASC", "DESC"]]),
+        ),
         14 => format!(
             "SELECT x.id FROM $ x JOIN $ y ON y.id = {} AND x.{name} {} y.{name} WHERE {filter} \
              ORDER BY y.i, x.{other} {direction}, x.id {direction} LIMIT 3",

@@ -258,8 +258,20 @@ const WITH_MORE_KEYS: &[(&str, &str, usize, usize)] = &[
     (
         "SELECT id FROM orders WHERE big IN (SELECT CONCAT('900719925474099', id) FROM users WHERE id = 3)",
         "1",
-        9,
-        3000,
+        4,
+        1,
+    ),
+    (
+        "SELECT o.id FROM orders o JOIN users u ON u.id = 5 WHERE o.total > u.org ORDER BY o.id DESC LIMIT 2",
+        "3000\n2999",
+        3,
+        8,
+    ),
+    (
+        "SELECT SUM(n) FROM (SELECT (SELECT id FROM orders WHERE user = u.id ORDER BY total DESC, id LIMIT 1) n FROM users u LIMIT 50) d",
+        "102225",
+        6,
+        200,
     ),
 ];
 
@@ -267,7 +279,7 @@ const WITH_MORE_KEYS: &[(&str, &str, usize, usize)] = &[
 fn queues_pages_and_enums_read_little() {
     let mut shop = Shop::new(Options::default());
     let script = "ALTER TABLE orders ADD state ENUM('new', 'paid', 'lost'), ADD flags SET('a', 'b'), ADD shop INT, ADD big BIGINT, \
-        ADD KEY (shop, total), ADD KEY (big); ALTER TABLE users ADD UNIQUE (name); \
+        ADD KEY (shop, total), ADD KEY (big), ADD KEY (user, total); ALTER TABLE users ADD UNIQUE (name); \
         UPDATE orders SET state = status, flags = 'a', shop = 1 + id % 2, big = IF(id = 1, 9007199254740993, id); ANALYZE TABLE users, orders";
     execute(&mut shop.session, script).unwrap();
     let fails = |&&(query, expected, reads_max, pairs_max): &&(&str, &str, usize, usize)| {
@@ -310,6 +322,33 @@ fn cascades_fetch_the_children_of_many_rows_together() {
         assert!(result == left && reads < 100, "{result} after {reads} reads: {delete}");
         execute(&mut shop.session, "ROLLBACK").unwrap();
     }
+}
+
+#[test]
+fn rows_that_a_cascade_has_deleted_are_not_searched_for_children() {
+    let mut shop = Shop::new(Options::default());
+    let script = "ALTER TABLE users ADD up INT; UPDATE users SET up = id - 1 WHERE id % 2 = 0; \
+        ALTER TABLE users ADD FOREIGN KEY (up) REFERENCES users (id) ON DELETE CASCADE";
+    execute(&mut shop.session, script).unwrap();
+    let (result, reads, _) =
+        shop.measure("DELETE FROM users WHERE id <= 400; SELECT COUNT(*) FROM users");
+    assert!(result == "600" && reads < 30, "{result} after {reads} reads");
+}
+
+#[test]
+fn an_enum_of_many_words_is_sorted_by_the_stores() {
+    let mut shop = Shop::new(Options::default());
+    let words: Vec<String> = (1..=300).map(|it| format!("'word {it}'")).collect();
+    let script = format!(
+        "ALTER TABLE orders ADD e ENUM({}); UPDATE orders SET e = 1 + id % 300",
+        words.join(",")
+    );
+    execute(&mut shop.session, &script).unwrap();
+    let (result, reads, pairs) = shop.measure("SELECT e FROM orders ORDER BY e DESC LIMIT 1");
+    assert!(
+        result == "word 300" && reads + pairs <= 8,
+        "{result} after {reads} reads of {pairs} pairs"
+    );
 }
 
 /// The usual search for duplicates. Its ranges overlap, so that few pairs are fetched and many are compared.

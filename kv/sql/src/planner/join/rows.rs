@@ -39,6 +39,21 @@ impl Relation {
             Relation::Table(source) => table(environment, &source, conditions, wanted, is_repeated),
         }
     }
+
+    /// Plans it for a single run, although its conditions may name rows before it. A hash table would not pay.
+    pub(super) fn plan_once(
+        self,
+        environment: &Environment<'_>,
+        all: Vec<Expr>,
+        wanted: Wanted<'_>,
+    ) -> (Plan, bool) {
+        match &self {
+            Relation::Table(source) => {
+                table(environment, source, Conditions { all, own: self.slots() }, wanted, false)
+            }
+            _ => self.plan(environment, all, wanted, false),
+        }
+    }
 }
 
 impl Conditions {
