@@ -101,6 +101,16 @@ impl LargeCommit {
         committed
     }
 
+    /// Rolls back the primary key, unless the transaction is or may be committed. Others can then remove its locks themselves,
+    /// and need not wait for [`LargeCommit::finish`].
+    pub async fn give_up(&mut self) {
+        if matches!(self.state, State::Open | State::Failed) {
+            self.txn.keep_alive = None;
+            let primary = Vec::from_iter(self.txn.primary.clone());
+            self.finish(&primary).await;
+        }
+    }
+
     /// Commits keys, or rolls them back if the transaction is not committed. Returns whether that has succeeded.
     pub async fn finish(&mut self, keys: &[Bytes]) -> bool {
         if let State::Open = self.state {
