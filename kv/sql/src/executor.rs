@@ -83,6 +83,18 @@ pub(crate) struct Resources<'a> {
     pub(crate) pushes_down: bool,
 }
 
+/// The rows of a query that are sent later.
+pub(crate) struct Collected {
+    rows: sorter::Sorted,
+    pub(crate) len: u64,
+}
+
+impl Collected {
+    pub(crate) fn into_rows(self) -> impl Iterator<Item = Result<Vec<Value>>> {
+        self.rows.map(|it| it.map(|(_, row)| row))
+    }
+}
+
 /// State of one run of a statement.
 pub(crate) struct Executor<'a> {
     resources: Resources<'a>,
@@ -207,14 +219,13 @@ impl<'a> Executor<'a> {
         })
     }
 
-    /// Returns all rows of a plan.
-    pub(crate) fn collect(&mut self, plan: &Plan, slots: &[Slot]) -> Result<Vec<Vec<Value>>> {
-        let mut rows = Vec::new();
+    /// Returns all rows of a plan, which may be in a temporary file.
+    pub(crate) fn collect(&mut self, plan: &Plan, slots: &[Slot]) -> Result<Collected> {
+        let (mut sorter, mut len) = (self.sorter(None), 0);
         self.for_each(plan, |executor| {
-            let row = executor.save(slots);
-            executor.memory.add_row(&row).map(|()| rows.push(row))
+            sorter.add(Vec::new(), executor.save(slots)).map(|()| len += 1)
         })?;
-        Ok(rows)
+        Ok(Collected { rows: sorter.finish()?, len })
     }
 
     fn for_each(

@@ -32,7 +32,7 @@ pub(crate) struct TempSpace {
     used: AtomicU64,
 }
 
-/// A file that only grows. Its space is released when it is dropped.
+/// A file that grows at its end. Its space is released when it is dropped.
 #[derive(Debug)]
 pub(crate) struct TempFile {
     space: Arc<TempSpace>,
@@ -128,11 +128,25 @@ impl TempFile {
         Ok(pairs)
     }
 
+    /// Releases the space after a run, or all of it.
+    pub(crate) fn keep_until(&mut self, last: Option<&Run>) {
+        let block = last.and_then(|it| it.blocks.last());
+        self.truncate(block.map_or(0, |(offset, len)| offset + *len as u64));
+    }
+
+    fn truncate(&mut self, len: u64) {
+        if len < self.len && self.file.set_len(len).is_ok() {
+            self.space.used.fetch_sub(self.len - len, Ordering::Relaxed);
+            self.len = len;
+        }
+    }
+
     /// Returns the offset of the bytes.
     fn append(&mut self, bytes: &[u8]) -> Result<u64> {
         let (offset, len, limit) = (self.len, bytes.len() as u64, self.space.settings.lock().1);
         self.len += len;
         if self.space.used.fetch_add(len, Ordering::Relaxed) + len > limit {
+            self.truncate(offset);
             bail!(
                 OutOfMemory,
                 "Temporary files need more than {limit} bytes; do less at once, or raise --temp-space"

@@ -15,6 +15,7 @@ mod schema;
 mod statistics;
 mod turns;
 mod txn;
+mod widths;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -52,6 +53,7 @@ pub(crate) struct Store {
     picks: Arc<turns::Turns<()>>,
     pub(crate) statistics: statistics::Known,
     pub(crate) temp: Arc<TempSpace>,
+    pub(crate) widths: widths::Widths,
 }
 
 impl Store {
@@ -68,6 +70,7 @@ impl Store {
             picks: Arc::default(),
             statistics: statistics::Known::default(),
             temp: Arc::default(),
+            widths: widths::Widths::default(),
         }
     }
 

@@ -1,6 +1,6 @@
 //! A list of rows that continues in a temporary file: [`Paged`].
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 use std::sync::Arc;
 
@@ -8,6 +8,7 @@ use super::memory::Reservation;
 use super::sorter::{Keyed, account, decode, encode};
 use crate::error::Result;
 use crate::spill::{Run, TempFile, TempSpace};
+use crate::store::Interrupt;
 
 /// The first rows take this part of a statement's memory, and each page of further ones that part.
 const HEAD_SHARE: usize = 8;
@@ -16,10 +17,13 @@ const PAGE_SHARE: usize = 512;
 /// Pages that stay in memory: enough for the row of a window, its peers and both ends of its frame.
 const CACHED_PAGES: usize = 8;
 
+/// Reads between two checks of the interrupt. One frame may have all rows.
+const READS_PER_CHECK: usize = 256;
+
 type Page = Vec<Rc<Keyed>>;
 
 /// Rows by their positions. Reading is fast at a few places that move slowly.
-pub(super) struct Paged {
+pub(super) struct Paged<'a> {
     /// The rows before those in the file, and the rows after them.
     head: (Page, Reservation),
     tail: (Page, Reservation),
@@ -30,10 +34,16 @@ pub(super) struct Paged {
     starts: Vec<usize>,
     /// Pages with their numbers, the last used one first.
     cache: RefCell<Vec<(usize, Page)>>,
+    interrupt: &'a Interrupt,
+    reads: Cell<usize>,
 }
 
-impl Paged {
-    pub(super) fn new(space: &Arc<TempSpace>, memory: &Reservation) -> Paged {
+impl<'a> Paged<'a> {
+    pub(super) fn new(
+        space: &Arc<TempSpace>,
+        memory: &Reservation,
+        interrupt: &'a Interrupt,
+    ) -> Paged<'a> {
         Paged {
             head: (Vec::new(), memory.sibling()),
             tail: (Vec::new(), memory.sibling()),
@@ -42,6 +52,8 @@ impl Paged {
             file: None,
             starts: Vec::new(),
             cache: RefCell::default(),
+            interrupt,
+            reads: Cell::new(0),
         }
     }
 
@@ -63,6 +75,10 @@ impl Paged {
 
     /// Returns the row at a position below its length.
     pub(super) fn get(&self, at: usize) -> Result<Rc<Keyed>> {
+        self.reads.set(self.reads.get() + 1);
+        if self.reads.get().is_multiple_of(READS_PER_CHECK) {
+            self.interrupt.check()?;
+        }
         let in_tail = || self.tail.0.get((at + self.tail.0.len()).checked_sub(self.len)?);
         if let Some(row) = self.head.0.get(at).or_else(in_tail) {
             return Ok(row.clone());
@@ -106,5 +122,21 @@ impl Paged {
         let (file, run) = self.file.as_ref().expect("it has written the page");
         let pairs = file.read_block(run, number)?.into_iter();
         pairs.map(|(key, row)| Ok(Rc::new((key.into(), decode(&row)?)))).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::error::Kind;
+
+    #[test]
+    fn an_interrupt_ends_a_walk_over_many_rows() {
+        let interrupt = Interrupt::default();
+        let mut rows = Paged::new(&Arc::default(), &Reservation::new(1 << 30), &interrupt);
+        (0..1000).for_each(|_| rows.push(Keyed::default()).unwrap());
+        assert_eq!(rows.count_from(0, |_| true), Ok(1000));
+        interrupt.raise(false);
+        assert_eq!(rows.count_from(0, |_| true).unwrap_err().kind, Kind::Interrupted);
     }
 }

@@ -68,7 +68,7 @@ impl<'a> Executor<'a> {
             let keys: Vec<Bytes> =
                 ranges.into_iter().filter_map(|it| checked(it.start.into()).ok()).collect();
             return self
-                .each(keys.chunks(FETCH_ROWS), |executor, keys| executor.get(scan, keys, consume));
+                .each_fetch(scan, &keys, |executor, keys| executor.get(scan, keys, consume));
         };
         let mut cursor = Cursor::over(ranges, scan.is_reverse, scan.expected);
         self.push_down(scan, &span, &mut cursor, 0)?;
@@ -161,12 +161,16 @@ impl<'a> Executor<'a> {
 
     /// Produces the rows for whole keys of a scan.
     fn get(&mut self, scan: &Scan, keys: &[Bytes], consume: Consumer<'_, 'a>) -> Result<bool> {
+        let widths = &self.resources.store.widths;
         let (fetched, txn, mut pairs) = (self.fetched_values(scan, keys), self.txn()?, Vec::new());
         let values = match fetched {
             Some(values) => values,
             None if scan.source.is_locking => txn.get_to_lock(keys)?,
             None => txn.get_many(keys)?,
         };
+        if scan.index.is_none() {
+            widths.note(&scan.source.table, &values);
+        }
         for (key, value) in keys.iter().cloned().zip(values) {
             // Like InnoDB, a locking statement also locks a key that is absent, or fails other conditions.
             if scan.source.is_locking && (scan.index.is_none() || value.is_none()) {
@@ -174,7 +178,7 @@ impl<'a> Executor<'a> {
             }
             pairs.extend(value.map(|value| (key, value)));
         }
-        self.produce(scan, &pairs, consume)
+        self.produce_all(scan, &pairs, consume)
     }
 
     pub(super) fn produce_all(
@@ -183,9 +187,22 @@ impl<'a> Executor<'a> {
         pairs: &[(Bytes, Bytes)],
         consume: Consumer<'_, 'a>,
     ) -> Result<bool> {
-        self.each(pairs.chunks(FETCH_ROWS), |executor, pairs| {
-            executor.produce(scan, pairs, consume)
-        })
+        self.each_fetch(scan, pairs, |executor, pairs| executor.produce(scan, pairs, consume))
+    }
+
+    /// Passes on keys or entries in parts whose rows may be read at once.
+    fn each_fetch<T>(
+        &mut self,
+        scan: &Scan,
+        mut rest: &[T],
+        mut produce: impl FnMut(&mut Self, &[T]) -> Result<bool>,
+    ) -> Result<bool> {
+        let widths = &self.resources.store.widths;
+        let parts = std::iter::from_fn(|| {
+            let count = widths.rows_of(&scan.source.table, rest.len().min(FETCH_ROWS));
+            rest.split_off(..count).filter(|it| !it.is_empty())
+        });
+        self.each(parts, &mut produce)
     }
 
     /// Produces the rows for a few pairs of the scanned key.
@@ -227,6 +244,7 @@ impl<'a> Executor<'a> {
             Some(rows) => rows,
             None => self.txn()?.get_many(&keys)?,
         };
+        self.resources.store.widths.note(table, &rows);
         self.each(pairs.iter().zip(keys).zip(rows), |executor, (((entry, _), key), stored)| {
             // An entry of the snapshot is outdated if this transaction has written a newer version of its row.
             match stored.map(|it| Row::decode(table, (key, it))).transpose()? {

@@ -41,7 +41,7 @@ impl<'a> Sliding<'a> {
     }
 
     /// Whether the result for a frame needs all its values again.
-    pub(super) fn begins_anew(&self, frame: &Range<usize>) -> bool {
+    fn begins_anew(&self, frame: &Range<usize>) -> bool {
         let starts = self.in_tail.start - self.suffixes.len()..=self.in_tail.start;
         !starts.contains(&frame.start) || frame.end < self.in_tail.end
     }

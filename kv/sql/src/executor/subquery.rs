@@ -50,7 +50,7 @@ impl Executor<'_> {
             Row::Borrowed(row) => Ok(row[at].clone()),
             Row::Owned(row) => memory.add_row(&row).map(|()| row[at].clone()),
         };
-        table.all().map(value).collect()
+        table.all().map(|row| self.step().and(row)).map(value).collect()
     }
 
     /// Returns the rows of a subquery, under their values in the `keyed` columns.
@@ -157,10 +157,10 @@ impl Executor<'_> {
             _ if let [Value::Null] = row[..] => connect(all.take(1).map(holds), true),
             key @ Some(_) if !keyed.is_empty() => {
                 let rows = table.get(&key).chain(table.get(&None).take(nulls));
-                connect(rows.map(holds), true)
+                connect(rows.map(|row| self.step().and(row)).map(holds), true)
             }
             Some(_) if is_sorted => connect(table.deciding(&row[0]).map(holds), true),
-            _ => self.work(table.len).and_then(|()| connect(all.map(holds), true)),
+            _ => connect(all.map(|row| self.step().and(row)).map(holds), true),
         }
         .map(Value::from)
     }

@@ -20,7 +20,7 @@ use crate::syntax::ast::{Arithmetic, FrameBound};
 /// A row holds the arguments, then the value of `ORDER BY` if the frame has a distance, and last the kept slots.
 struct Partition<'a> {
     call: &'a WindowCall,
-    rows: &'a Paged,
+    rows: &'a Paged<'a>,
     /// The rows that have the sort key of the present one.
     peers: Range<usize>,
     frame: Range<usize>,
@@ -41,7 +41,8 @@ impl<'a> Executor<'a> {
         let mut next = sorted.next().transpose()?;
         while let Some((key, row)) = &next {
             let prefix = key[..row.last().map_or(0, Value::to_i64) as usize].to_vec();
-            let mut rows = Paged::new(&self.resources.store.temp, &self.memory);
+            let mut rows =
+                Paged::new(&self.resources.store.temp, &self.memory, self.resources.interrupt);
             while let Some(mut row) = next.take_if(|it| it.0.starts_with(&prefix)) {
                 self.step()?;
                 row.1.pop();
@@ -53,9 +54,6 @@ impl<'a> Executor<'a> {
                 let row @ (_, values) = &*rows.get(at)?;
                 executor.restore(kept, &values[values.len() - kept.len()..]);
                 partition.move_to(at, row)?;
-                if partition.sliding.as_ref().is_some_and(|it| it.begins_anew(&partition.frame)) {
-                    executor.work(partition.frame.len())?;
-                }
                 let value = partition.value(at, &values[..call.arguments.len()])?;
                 executor.slots[call.result.slot] = call.result.ty.cast(value);
                 consume(executor)
@@ -88,7 +86,7 @@ impl<'a> Executor<'a> {
 }
 
 impl<'a> Partition<'a> {
-    fn new(call: &'a WindowCall, rows: &'a Paged, memory: &Reservation) -> Partition<'a> {
+    fn new(call: &'a WindowCall, rows: &'a Paged<'a>, memory: &Reservation) -> Partition<'a> {
         let sliding = match &call.function {
             WindowFunction::Aggregate(function) => {
                 let argument = call.arguments[0].ty();

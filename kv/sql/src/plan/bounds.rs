@@ -112,7 +112,8 @@ impl Bounds {
                 values(self)?.iter().filter_map(|it| compared(*comparison, it, ty)).collect()
             }
             Bounds::Among(..) => {
-                range::union(values(self)?.iter().filter_map(|it| around(it, ty)).collect())
+                let values = values(self)?.into_iter().inspect(|_| crate::fiber::share());
+                range::union(values.filter_map(|it| around(&it, ty)).collect())
             }
         })
     }

@@ -105,7 +105,8 @@ impl Planner<'_> {
             self.within(Scope::of(fields), |planner| planner.sort_keys(&selection.order))?;
         let (slice, mut tables, kept) =
             (self.slice(selection.limit.as_ref())?, join.lock(), join.slots());
-        let is_restricted = slice.count.is_some() || is_restricted(&join.conditions, &tables);
+        let is_limited = slice.count.is_some();
+        let is_restricted = is_limited || is_restricted(&join.conditions, &tables);
         tables.retain(|it| !it.alias.is_empty());
         let is_join = join.relations.len() > 1;
         let is_repeatable = |it: &&Expr| !is_join && !it.is_volatile();
@@ -118,7 +119,11 @@ impl Planner<'_> {
         self.normalize(&mut join);
         let plan = sorted_input(&self.environment, join, &mut order, slice.end(), true);
         let plan = slice.of(plan, order, kept);
-        Ok((Selection { plan, is_join, is_restricted, conditions }, tables, scope.fields))
+        Ok((
+            Selection { plan, is_join, is_limited, is_restricted, conditions },
+            tables,
+            scope.fields,
+        ))
     }
 
     /// Plans assignments, and returns the tables that they change.

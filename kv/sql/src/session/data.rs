@@ -7,7 +7,8 @@ use super::transaction::Access;
 use super::{Session, maintenance};
 use crate::datum::{Collation, PACKET_BYTES_MAX, Value};
 use crate::error::{Error, Kind, Result, bail, public};
-use crate::executor::{Changes, Executor, Resources};
+use crate::executor::{Changes, Collected, Executor, Resources};
+use crate::fiber;
 use crate::plan::Statement;
 use crate::result::{Done, ResultColumn, Rows, Sink};
 use crate::store::Txn;
@@ -31,7 +32,7 @@ pub(super) struct Request<'a> {
 struct Outcome {
     changes: Changes,
     /// The rows of a query that may have to run again. They are sent once they stand.
-    rows: Option<Rows>,
+    rows: Option<(Arc<Planned>, Collected)>,
     /// The result of `FOUND_ROWS()` after a query.
     found_rows: u64,
     /// The argument of `LAST_INSERT_ID(expr)`.
@@ -101,7 +102,7 @@ impl Session {
             }
             None => run(self, None)?,
         };
-        rows.map_or(Ok(()), |rows| rows.send(sink))?;
+        rows.map_or(Ok(()), |(planned, rows)| send(&planned.columns, rows, sink))?;
         let Changes { rows, affected, unchanged, duplicates, generated_id, last_id, .. } = changes;
         let info = match data {
             Data::Update { .. } => {
@@ -251,7 +252,7 @@ impl Session {
     /// Runs a plan. The rows of a query go to `sink` as they are found, or else into the outcome.
     fn run(
         &self,
-        planned: &Planned,
+        planned: &Arc<Planned>,
         request: Request<'_>,
         txn: Option<&mut Txn>,
         sink: Option<&mut (dyn Sink + '_)>,
@@ -260,13 +261,8 @@ impl Session {
             (self.executor(planned, request, txn), Outcome::default());
         match (&planned.statement, sink) {
             (Statement::Query(query), None) => {
-                let rows = executor
-                    .collect(&query.plan, &planned.outputs)?
-                    .iter()
-                    .map(|it| as_public(it, &planned.columns).collect())
-                    .collect();
-                let rows = Rows { columns: planned.columns.clone(), rows };
-                (outcome.found_rows, outcome.rows) = (rows.rows.len() as u64, Some(rows));
+                let rows = executor.collect(&query.plan, &planned.outputs)?;
+                (outcome.found_rows, outcome.rows) = (rows.len, Some((planned.clone(), rows)));
             }
             (Statement::Query(query), Some(sink)) => {
                 sink.columns(planned.columns.clone())?;
@@ -298,6 +294,14 @@ impl Session {
             (executor.found_rows.unwrap_or(outcome.found_rows), executor.insert_id);
         Ok(Outcome { warnings: executor.warnings, found_rows, insert_id, ..outcome })
     }
+}
+
+fn send(columns: &[ResultColumn], rows: Collected, sink: &mut dyn Sink) -> Result<()> {
+    sink.columns(columns.to_vec())?;
+    rows.into_rows().try_for_each(|row| {
+        fiber::share();
+        Ok(sink.row(&Vec::from_iter(as_public(&row?, columns)))?)
+    })
 }
 
 fn as_public(row: &[Value], columns: &[ResultColumn]) -> impl Iterator<Item = crate::value::Value> {

@@ -137,6 +137,8 @@ impl Buffer {
         if self.segments.is_empty() {
             self.file = None;
         }
+        // A write of a segment that has failed is released too.
+        self.file.iter_mut().for_each(|it| it.keep_until(self.segments.last().map(|it| &it.run)));
     }
 
     /// Moves the writes in memory to the file. If that fails, they stay.

@@ -188,6 +188,9 @@ impl Batches {
 fn finish(store: &Store, mut commit: LargeCommit, mut batches: Batches) -> oneshot::Receiver<()> {
     let (done, finished) = oneshot::channel();
     batches.rewind();
+    if !std::thread::panicking() {
+        store.block_on(commit.give_up());
+    }
     store.spawn(async move {
         while let Ok(Some(batch)) = batches.next()
             && commit.finish(&batch.into_iter().map(|it| it.key).collect::<Vec<_>>()).await

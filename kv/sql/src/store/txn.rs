@@ -57,6 +57,10 @@ const FETCHES_MAX: usize = 8;
 /// Maximum number of times that a statement is run because its rows have changed.
 const RUNS_MAX: usize = 256;
 
+/// A statement with more locks than this, which has found changed rows that often, [takes no further rows](Txn::passes_over).
+const LONG_RUN_KEYS: usize = 256;
+const LONG_RUNS_MAX: usize = 2;
+
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum Isolation {
     ReadCommitted,
@@ -112,6 +116,8 @@ pub(crate) struct Txn {
     wanted: Option<Buffer>,
     /// Whether the running statement has locked a row that is newer than its snapshot.
     is_outrun: bool,
+    /// Number of times that the running statement has locked many keys, and found some of them changed.
+    long_runs: usize,
     /// Whether the running statement has [missed](Txn::miss) a key.
     has_missed: bool,
     /// Whether an optimistic statement has failed while it took locks. One of them may be on a row that is newer than the
@@ -181,6 +187,7 @@ impl Txn {
             recorded_bytes: 0,
             wanted: None,
             is_outrun: false,
+            long_runs: 0,
             has_missed: false,
             has_unchecked_locks: false,
             sharing: None,
@@ -233,6 +240,7 @@ impl Txn {
     pub(crate) fn write<T>(&mut self, mut body: impl FnMut(&mut Txn) -> Result<T>) -> Result<T> {
         let (mark, may_be_timeless) = (self.mark(), !self.has_started() || !self.is_fresh);
         self.start()?;
+        self.long_runs = 0;
         for run in 0..RUNS_MAX {
             self.assumed_catalog =
                 if run == 0 && may_be_timeless { self.begin_timeless()? } else { None };

@@ -2,10 +2,13 @@
 
 use std::sync::Arc;
 
+use parking_lot::Mutex;
+use proto::Request;
+use proto::txn::{Read, Write};
 use rand::prelude::*;
 use sql::{Instance, Kind, Options, Session};
 
-use crate::cluster::{Stores, connect, execute, run};
+use crate::cluster::{Event, Stores, connect, execute, run};
 
 const NUMBERS: &str = "CREATE TABLE n (n INT PRIMARY KEY); INSERT INTO n VALUES (0), (1), (2), (3), (4), (5), (6), (7), (8), (9); \
     CREATE TABLE t (id INT PRIMARY KEY, k INT, d DECIMAL(9,2), s VARCHAR(20), KEY (k)); \
@@ -38,6 +41,11 @@ fn sorts_and_groups_spill() {
         "SELECT DISTINCT s, k % 2 FROM t ORDER BY d % 3",
         "SELECT s, k FROM t UNION SELECT s, k + 1 FROM t",
     ]);
+}
+
+#[test]
+fn the_result_of_a_locking_query_spills() {
+    assert_spill(&["SELECT * FROM t FOR UPDATE"]);
 }
 
 #[test]
@@ -250,4 +258,100 @@ fn a_statement_that_fails_among_many_locks_leaves_its_transaction_usable() {
     assert!(refused.starts_with("error 3572"), "{refused}");
     execute(&mut other, "COMMIT").unwrap();
     assert_eq!(run(&mut session, "COMMIT; SELECT COUNT(*) FROM t WHERE d < 0"), "4900");
+}
+
+#[test]
+fn a_long_update_ends_although_others_keep_inserting_and_changing_rows() {
+    let (stores, [other, _]) = sessions();
+    // Whenever it begins to lock, the newest row changes and another one comes.
+    let traffic = Arc::new(Mutex::new((other, 999, true)));
+    let shared = traffic.clone();
+    let mut session = connect(&stores.server(Options::default(), move |event| {
+        let (other, newest, has_read) = &mut *shared.lock();
+        match event {
+            Event::Send(Request::TxnRead(Read::Scan { .. })) => *has_read = true,
+            Event::Send(Request::TxnWrite(Write::PessimisticLock(_))) if std::mem::take(has_read) => {
+                let script = format!("INSERT INTO t (id, d) VALUES ({newest} + 1, 0); UPDATE t SET s = 'late' WHERE id = {newest}");
+                on_thread_and_wait(other, &script);
+                *newest += 1;
+            }
+            _ => {}
+        }
+        true
+    }));
+    execute(&mut session, "BEGIN; UPDATE t SET d = -1; COMMIT").unwrap();
+    assert_eq!(traffic.lock().1, 1001);
+    let summary = "SELECT COUNT(*), MAX(id), SUM(s = 'late') FROM t WHERE d = -1";
+    assert_eq!(run(&mut session, summary), "1001 | 1000 | 2");
+}
+
+fn on_thread_and_wait(session: &mut Session, script: &str) {
+    std::thread::scope(|scope| drop(scope.spawn(|| execute(session, script).unwrap())));
+}
+
+#[test]
+fn rows_are_free_once_a_large_rollback_has_returned() {
+    let (stores, [mut other, _]) = sessions();
+    for offset in [1000, 2000, 3000, 4000] {
+        let copy = format!("INSERT INTO t SELECT id + {offset}, k, d, s FROM t WHERE id < 1000");
+        execute(&mut other, &copy).unwrap();
+    }
+    // The release of all other keys is lost.
+    let mut session = connect(&stores.server(Options::default(), |event| match event {
+        Event::Send(Request::TxnWrite(Write::Rollback { keys, .. })) => keys.len() == 1,
+        Event::Send(Request::TxnWrite(Write::PessimisticRollback { .. })) => false,
+        _ => true,
+    }));
+    execute(&mut session, "BEGIN; UPDATE t SET d = -1; ROLLBACK").unwrap();
+    assert_eq!(run(&mut other, "SELECT id FROM t WHERE id = 7 FOR UPDATE NOWAIT"), "7");
+    assert_eq!(
+        run(&mut other, "SELECT id FROM t WHERE id > 4997 FOR UPDATE SKIP LOCKED"),
+        "4998\n4999"
+    );
+}
+
+#[test]
+fn undone_writes_release_their_temporary_space() {
+    let (stores, _) = sessions();
+    let server = small(&stores);
+    server.set_temp_space(std::env::temp_dir(), 1 << 20);
+    let (mut session, mut other) = (connect(&server), connect(&server));
+    execute(&mut session, "BEGIN; UPDATE t SET d = -1 WHERE id < 200; SAVEPOINT p").unwrap();
+    while execute(&mut session, "UPDATE t SET d = d - 1 WHERE id < 200").is_ok() {}
+    execute(&mut session, "ROLLBACK TO p").unwrap();
+    assert_eq!(run(&mut other, "SELECT * FROM t ORDER BY s").lines().count(), 1000);
+    assert_eq!(
+        run(
+            &mut session,
+            "UPDATE t SET d = d - 1 WHERE id < 200; COMMIT; SELECT SUM(d = -2) FROM t"
+        ),
+        "200"
+    );
+}
+
+#[test]
+fn long_rows_are_read_a_few_at_a_time() {
+    let (stores, [mut other, _]) = sessions();
+    let script = "CREATE TABLE w (id INT PRIMARY KEY, k INT, b LONGBLOB, KEY (k))";
+    execute(&mut other, script).unwrap();
+    let most = Arc::new(Mutex::new(0));
+    let shared = most.clone();
+    let mut session = connect(&stores.server(Options::default(), move |event| {
+        if let Event::Send(Request::TxnRead(Read::BatchGet { keys, .. })) = event {
+            let mut most = shared.lock();
+            *most = keys.len().max(*most);
+        }
+        true
+    }));
+    execute(&mut session, "INSERT INTO w SELECT id, id, REPEAT('x', 500000) FROM t WHERE id < 40")
+        .unwrap();
+    let ids = Vec::from_iter((0..40).map(|it| it.to_string())).join(",");
+    for column in ["id", "k"] {
+        *most.lock() = 0;
+        assert_eq!(
+            run(&mut session, &format!("SELECT SUM(LENGTH(b)) FROM w WHERE {column} IN ({ids})")),
+            "20000000"
+        );
+        assert_eq!(*most.lock(), 16, "by {column}");
+    }
 }

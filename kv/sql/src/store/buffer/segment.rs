@@ -20,7 +20,7 @@ const PROBES: u64 = 6;
 
 #[derive(Debug)]
 pub(super) struct Segment {
-    run: Run,
+    pub(super) run: Run,
     /// The numbers of its writes that are not undone.
     numbers: Range<usize>,
     filter: Vec<u64>,

@@ -5,7 +5,7 @@ use std::mem::take;
 use bytes::Bytes;
 use client::Timestamp;
 
-use super::{LOCKS_MAX, Txn, changed};
+use super::{LOCKS_MAX, LONG_RUN_KEYS, LONG_RUNS_MAX, Txn, changed};
 use crate::codec::key;
 use crate::error::{Kind, Result};
 use crate::store::buffer::{Buffer, ENTRY_BYTES, Entry};
@@ -61,7 +61,7 @@ impl Txn {
         if self.wanted.is_none() || key::is_temporary(&key) {
             return Ok(true);
         }
-        let is_own = self.inner().has_locked(&key) || self.further_locks.get(&key)?.is_some();
+        let is_own = self.has_locked(&key)?;
         let picks = self.picks.get_or_insert_with(|| Held::new(&self.store.picks));
         let picked = picks.len();
         if !is_own && picked < PICKS_MAX && picks.claim(&key) != Claim::Granted {
@@ -80,6 +80,16 @@ impl Txn {
             self.picks.iter_mut().for_each(|it| it.truncate(picked));
         }
         locked
+    }
+
+    /// Whether a long `UPDATE` or `DELETE` leaves a row alone, since it has begun to match only after the last run. Each run would
+    /// otherwise find new rows that change before they are locked, for as long as others keep inserting.
+    pub(crate) fn passes_over(&mut self, key: &Bytes) -> Result<bool> {
+        Ok(self.long_runs >= LONG_RUNS_MAX && !key::is_temporary(key) && !self.has_locked(key)?)
+    }
+
+    fn has_locked(&mut self, key: &Bytes) -> Result<bool> {
+        Ok(self.inner().has_locked(key) || self.further_locks.get(key)?.is_some())
     }
 
     /// Locks a key at the end of the statement, unless that only reads.
@@ -135,6 +145,7 @@ impl Txn {
                 is_unchanged &= self.lock_at_commit(&keys) || self.lock_checked(&keys)?;
             }
             if !is_unchanged {
+                self.long_runs += usize::from(wanted.mark() > LONG_RUN_KEYS);
                 return Ok(false);
             }
         }
