@@ -28,7 +28,7 @@ impl Executor<'_> {
         Ok(cursor)
     }
 
-    /// Returns the program of a scan, or a plain one if that is too large. If the pairs are merged with the transaction's own
+    /// Returns the program of a scan, or a plain one if the first is too large. If the pairs are merged with the transaction's own
     /// writes, the stores cannot tell which rows come first or belong together.
     pub(super) fn program(
         &mut self,
@@ -67,7 +67,7 @@ impl Executor<'_> {
         // Even an empty program makes the store take its faster way.
         Some(program.encode())
             .filter(|it| it.len() <= program::BYTES_MAX)
-            .or_else(|| self.plain_program())
+            .or_else(|| self.plain_program().filter(|_| rows_read == 0))
     }
 
     /// Converts a column of the table to an input, whose positions are listed in `inputs`, and the rest to constants.

@@ -67,8 +67,11 @@ impl<'a> Executor<'a> {
             // A key that is too long was never stored.
             let keys: Vec<Bytes> =
                 ranges.into_iter().filter_map(|it| checked(it.start.into()).ok()).collect();
-            return self
-                .each_fetch(scan, &keys, |executor, keys| executor.get(scan, keys, consume));
+            let get = |executor: &mut Self, keys: &[Bytes]| executor.get(scan, keys, consume);
+            return match scan.index {
+                Some(_) => self.each(keys.chunks(FETCH_ROWS), get),
+                None => self.each_fetch(scan, &keys, get),
+            };
         };
         let mut cursor = Cursor::over(ranges, scan.is_reverse, scan.expected);
         self.push_down(scan, &span, &mut cursor, 0)?;
@@ -108,7 +111,7 @@ impl<'a> Executor<'a> {
             }
             Bounds::Among(subquery, at)
                 if matches!(*ty, Type::INT | Type::UNSIGNED)
-                    && subquery.query.fields[*at].ty == Type::Double =>
+                    && subquery.query.fields[*at].ty.widened() == Type::Double =>
             {
                 Ok(self.values_of(subquery, *at, ty)?.iter().any(|it| is_coarse(it, ty)))
             }

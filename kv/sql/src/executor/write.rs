@@ -165,7 +165,7 @@ impl Executor<'_> {
         self.run_ahead(&rows.plan, &[], lookups, &mut |executor| {
             for (at, source) in sources.iter().enumerate() {
                 let Some(row) = executor.current(source) else { continue };
-                if !rows.is_limited && executor.txn()?.passes_over(&row.key)? {
+                if rows.is_by_row && executor.txn()?.passes_over(&row.key)? {
                     continue;
                 }
                 if rows.is_join {

@@ -17,8 +17,8 @@ pub(crate) struct Selection {
     pub(crate) plan: Plan,
     /// Whether a stored row can come more than once.
     pub(crate) is_join: bool,
-    /// Whether it has a `LIMIT`, so that other rows take the place of those that no longer match.
-    pub(crate) is_limited: bool,
+    /// Whether each row is chosen by its own values alone: there is no join, subquery, limit or random value.
+    pub(crate) is_by_row: bool,
     /// Whether `sql_safe_updates` allows the statement.
     pub(crate) is_restricted: bool,
     /// The conditions of a statement on one table, if they can be checked again.

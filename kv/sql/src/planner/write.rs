@@ -105,10 +105,14 @@ impl Planner<'_> {
             self.within(Scope::of(fields), |planner| planner.sort_keys(&selection.order))?;
         let (slice, mut tables, kept) =
             (self.slice(selection.limit.as_ref())?, join.lock(), join.slots());
-        let is_limited = slice.count.is_some();
-        let is_restricted = is_limited || is_restricted(&join.conditions, &tables);
+        let is_restricted = slice.count.is_some() || is_restricted(&join.conditions, &tables);
         tables.retain(|it| !it.alias.is_empty());
         let is_join = join.relations.len() > 1;
+        let mut is_by_row = !is_join && slice.count.is_none();
+        for condition in &join.conditions {
+            is_by_row &= !condition.is_volatile();
+            condition.walk(&mut |it| is_by_row &= !matches!(it, Expr::Subquery(..)));
+        }
         let is_repeatable = |it: &&Expr| !is_join && !it.is_volatile();
         let conditions = join.conditions.iter().filter(is_repeatable).cloned().collect();
         if let ([source], false, None) = (&tables[..], is_join, slice.count)
@@ -120,7 +124,7 @@ impl Planner<'_> {
         let plan = sorted_input(&self.environment, join, &mut order, slice.end(), true);
         let plan = slice.of(plan, order, kept);
         Ok((
-            Selection { plan, is_join, is_limited, is_restricted, conditions },
+            Selection { plan, is_join, is_by_row, is_restricted, conditions },
             tables,
             scope.fields,
         ))

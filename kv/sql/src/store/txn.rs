@@ -57,8 +57,8 @@ const FETCHES_MAX: usize = 8;
 /// Maximum number of times that a statement is run because its rows have changed.
 const RUNS_MAX: usize = 256;
 
-/// A statement with more locks than this, which has found changed rows that often, [takes no further rows](Txn::passes_over).
-const LONG_RUN_KEYS: usize = 256;
+/// A statement with more rows than this, which has found some of them changed that often, [takes no further rows](Txn::passes_over).
+const LONG_RUN_ROWS: usize = 256;
 const LONG_RUNS_MAX: usize = 2;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -116,7 +116,7 @@ pub(crate) struct Txn {
     wanted: Option<Buffer>,
     /// Whether the running statement has locked a row that is newer than its snapshot.
     is_outrun: bool,
-    /// Number of times that the running statement has locked many keys, and found some of them changed.
+    /// Number of successive runs in which the statement has locked many rows, and found some changed but none gone.
     long_runs: usize,
     /// Whether the running statement has [missed](Txn::miss) a key.
     has_missed: bool,

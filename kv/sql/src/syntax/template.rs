@@ -41,6 +41,8 @@ impl Template {
         let mut template =
             Template { text: Vec::with_capacity(text.len()), parameters: Vec::new() };
         let (mut clause, mut depth, mut copied) = (Clause::Head, 0, 0);
+        // Whether `before` is a minus sign. A negative number stays part of the plan, so each gets a template of its own.
+        let mut is_signed = false;
         for [(before, _), (token, span), (after, _)] in tokens.array_windows() {
             match token {
                 Token::Symbol("(") => depth += 1,
@@ -52,7 +54,7 @@ impl Template {
                 Token::Word(_) if *before == Token::Symbol(".") => {}
                 Token::Word(_) => clause = clause.after(token, depth),
                 Token::Literal(literal @ (Value::Int(_) | Value::Decimal(_) | Value::Text(..)))
-                    if clause.varies(before, after, depth) =>
+                    if !is_signed && clause.varies(before, after, depth) =>
                 {
                     template.text.extend([&text[copied..span.start], b" ? "].into_iter().flatten());
                     template.parameters.push(literal.to_public());
@@ -60,6 +62,9 @@ impl Template {
                 }
                 _ => {}
             }
+            is_signed = matches!(before, Token::Symbol(it) if *it != ")")
+                || before.is_any(&["BETWEEN", "AND"]);
+            is_signed &= *token == Token::Symbol("-");
         }
         template.text.extend_from_slice(&text[copied..]);
         Some(template)

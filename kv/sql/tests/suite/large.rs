@@ -260,33 +260,73 @@ fn a_statement_that_fails_among_many_locks_leaves_its_transaction_usable() {
     assert_eq!(run(&mut session, "COMMIT; SELECT COUNT(*) FROM t WHERE d < 0"), "4900");
 }
 
-#[test]
-fn a_long_update_ends_although_others_keep_inserting_and_changing_rows() {
+/// Runs a statement on `t` in a transaction. Whenever it begins to lock after a scan, another session first runs the next script.
+/// Returns its session, and the number of scripts that have run.
+fn disturbed(
+    statement: &str,
+    scripts: impl Fn(usize) -> String + Send + Sync + 'static,
+) -> (Session, usize) {
     let (stores, [other, _]) = sessions();
-    // Whenever it begins to lock, the newest row changes and another one comes.
-    let traffic = Arc::new(Mutex::new((other, 999, true)));
+    let traffic = Arc::new(Mutex::new((other, 0, false)));
     let shared = traffic.clone();
     let mut session = connect(&stores.server(Options::default(), move |event| {
-        let (other, newest, has_read) = &mut *shared.lock();
+        let (other, count, has_read) = &mut *shared.lock();
         match event {
             Event::Send(Request::TxnRead(Read::Scan { .. })) => *has_read = true,
-            Event::Send(Request::TxnWrite(Write::PessimisticLock(_))) if std::mem::take(has_read) => {
-                let script = format!("INSERT INTO t (id, d) VALUES ({newest} + 1, 0); UPDATE t SET s = 'late' WHERE id = {newest}");
-                on_thread_and_wait(other, &script);
-                *newest += 1;
+            Event::Send(Request::TxnWrite(Write::PessimisticLock(_)))
+                if std::mem::take(has_read) =>
+            {
+                let script = scripts(*count);
+                std::thread::scope(|scope| drop(scope.spawn(|| execute(other, &script).unwrap())));
+                *count += 1;
             }
             _ => {}
         }
         true
     }));
-    execute(&mut session, "BEGIN; UPDATE t SET d = -1; COMMIT").unwrap();
-    assert_eq!(traffic.lock().1, 1001);
-    let summary = "SELECT COUNT(*), MAX(id), SUM(s = 'late') FROM t WHERE d = -1";
-    assert_eq!(run(&mut session, summary), "1001 | 1000 | 2");
+    execute(&mut session, &format!("BEGIN; {statement}; COMMIT")).unwrap();
+    let count = traffic.lock().1;
+    (session, count)
 }
 
-fn on_thread_and_wait(session: &mut Session, script: &str) {
-    std::thread::scope(|scope| drop(scope.spawn(|| execute(session, script).unwrap())));
+/// Inserts a row, and changes the one before it.
+fn growth(round: usize) -> String {
+    format!(
+        "INSERT INTO t (id) VALUES (1000 + {round}); UPDATE t SET s = 'late' WHERE id = 999 + {round}"
+    )
+}
+
+#[test]
+fn a_long_update_ends_although_others_keep_inserting_and_changing_rows() {
+    let (mut session, rounds) = disturbed("UPDATE t SET d = -1", growth);
+    let summary = "SELECT COUNT(*), MAX(id), SUM(s = 'late') FROM t WHERE d = -1";
+    assert_eq!((&*run(&mut session, summary), rounds), ("1001 | 1000 | 2", 2));
+}
+
+#[test]
+fn a_long_update_follows_a_row_whose_key_changes() {
+    let (mut session, _) = disturbed("UPDATE t SET d = -1", |round| match round {
+        0 => growth(0),
+        1 => "UPDATE t SET id = 5000 WHERE id = 1000".to_owned(),
+        _ => "DO 0".to_owned(),
+    });
+    assert_eq!(run(&mut session, "SELECT d FROM t WHERE id = 5000"), "-1.00");
+}
+
+#[test]
+fn a_long_update_that_relates_rows_leaves_none_out() {
+    for statement in [
+        "UPDATE t, n SET d = -1 WHERE n = 0",
+        "UPDATE t SET d = -1 WHERE id IN (SELECT id FROM (SELECT id FROM t LIMIT 2000) first)",
+    ] {
+        let (mut session, _) =
+            disturbed(statement, |round| if round < 3 { growth(round) } else { "DO 0".to_owned() });
+        assert_eq!(
+            run(&mut session, "SELECT SUM(d = -1), COUNT(*) FROM t"),
+            "1003 | 1003",
+            "{statement}"
+        );
+    }
 }
 
 #[test]

@@ -59,8 +59,11 @@ fn statements_with_prices_and_times_of_change_are_planned_once() {
         let update = format!("UPDATE t SET price = price - {id}.25, seen = NOW(6) WHERE id = {id}");
         execute(&mut session, &update).unwrap();
     }
+    for price in [-1, -2, -1, -2] {
+        execute(&mut session, &format!("DELETE FROM t WHERE price = {price}")).unwrap();
+    }
     let (after, later) = (plans(&mut session), plans(&mut session));
-    assert_eq!(after - before - (later - after), 2);
+    assert_eq!(after - before - (later - after), 4);
     let summary = "SELECT SUM(price), COUNT(DISTINCT made), SUM(made < changed AND changed = seen), \
         SUM(made BETWEEN NOW(6) - INTERVAL 10 MINUTE AND NOW(6)) FROM t";
     assert_eq!(run(&mut session, summary), "10.00 | 20 | 20 | 20");

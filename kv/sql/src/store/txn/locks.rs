@@ -5,7 +5,7 @@ use std::mem::take;
 use bytes::Bytes;
 use client::Timestamp;
 
-use super::{LOCKS_MAX, LONG_RUN_KEYS, LONG_RUNS_MAX, Txn, changed};
+use super::{LOCKS_MAX, LONG_RUN_ROWS, LONG_RUNS_MAX, Txn, changed};
 use crate::codec::key;
 use crate::error::{Kind, Result};
 use crate::store::buffer::{Buffer, ENTRY_BYTES, Entry};
@@ -25,6 +25,9 @@ const SURPLUS_BYTES_MAX: usize = 16 << 20;
 
 /// Approximate memory of a remembered lock, beside its key.
 const LOCK_BYTES: usize = 128;
+
+/// Number of rows that are read at once to see whether they exist. They may be long.
+const CHECKED_ROWS: usize = 64;
 
 /// Maximum number of rows of `SKIP LOCKED` of which a transaction tells the other sessions.
 const PICKS_MAX: usize = 256;
@@ -133,6 +136,7 @@ impl Txn {
         // Rows come first. Otherwise two writers of one row could deadlock over its index entries.
         for wants_rows in [true, false] {
             let (mut rest, mut is_unchanged) = (all_keys(), true);
+            let (mut rows, mut has_lost_row) = (0, false);
             while !rest.is_empty() {
                 let mut keys = Vec::new();
                 for key in wanted.page(&mut rest, false, LOCKS_MAX)?.into_keys() {
@@ -142,14 +146,35 @@ impl Txn {
                         keys.push(key);
                     }
                 }
-                is_unchanged &= self.lock_at_commit(&keys) || self.lock_checked(&keys)?;
+                rows += if wants_rows { keys.len() } else { 0 };
+                if !(self.lock_at_commit(&keys) || self.lock_checked(&keys)?) {
+                    is_unchanged = false;
+                    let may_be_long = wants_rows && (rows > LONG_RUN_ROWS || !rest.is_empty());
+                    has_lost_row = has_lost_row || (may_be_long && self.has_lost_row(&keys)?);
+                }
             }
             if !is_unchanged {
-                self.long_runs += usize::from(wanted.mark() > LONG_RUN_KEYS);
+                // A row that is gone may have come back under another key, which the next run must not pass over.
+                self.long_runs =
+                    if rows > LONG_RUN_ROWS && !has_lost_row { self.long_runs + 1 } else { 0 };
                 return Ok(false);
             }
         }
         Ok(true)
+    }
+
+    /// Whether one of some locked rows has been deleted since the statement's snapshot.
+    fn has_lost_row(&mut self, keys: &[Bytes]) -> Result<bool> {
+        let now = self.store.timestamp()?;
+        for keys in keys.chunks(CHECKED_ROWS) {
+            let rows = keys.iter().zip(self.fetch_at(keys, now)?);
+            let absent: Vec<Bytes> =
+                rows.filter(|it| it.1.is_none()).map(|it| it.0.clone()).collect();
+            if self.fetch_at(&absent, self.read_ts)?.iter().any(Option::is_some) {
+                return Ok(true);
+            }
+        }
+        Ok(false)
     }
 
     /// Locks a row for [`Txn::try_lock`]. Returns `false` if it is skipped because it has changed.
