@@ -1,4 +1,4 @@
-//! Rules for manifests: third parties' versions stand once, and lists of bugs match the code.
+//! Rules for manifests: third parties' versions stand once, unit tests are built, and lists of bugs match the code.
 
 use std::path::Path;
 
@@ -16,6 +16,7 @@ pub(super) fn check(metadata: &Metadata, tree: &Files) -> Result<Vec<Finding>> {
         let folder = metadata.folder(package);
         let manifest = folder.join("Cargo.toml");
         findings.extend(versions(&manifest, text(tree, &manifest)?)?);
+        findings.extend(unbuilt_tests(&manifest, tree)?);
     }
     let lists = Lists::read(metadata, tree)?;
     let misfits = match lists.weave(tree) {
@@ -51,6 +52,19 @@ pub(super) fn versions(manifest: &Path, text: &str) -> Result<Vec<Finding>> {
         }
     }
     Ok(findings)
+}
+
+/// Files with unit tests that never run, since their library has `test = false`.
+pub(super) fn unbuilt_tests(manifest: &Path, tree: &Files) -> Result<Vec<Finding>> {
+    let table: toml::Table = text(tree, manifest)?.parse()?;
+    if table.get("lib").and_then(|it| it.get("test")?.as_bool()) != Some(false) {
+        return Ok(Vec::new());
+    }
+    let source = manifest.with_file_name("src");
+    let files = tree.keys().filter(|it| it.starts_with(&source));
+    let tested = files.filter(|it| text(tree, it).is_ok_and(|it| it.contains("\n#[cfg(test)]\n")));
+    let what = "its tests never run: remove `test = false` from the library in Cargo.toml";
+    Ok(tested.map(|file| Finding::new(file, 0, what)).collect())
 }
 
 /// A bug of a list that does not fit the source, at the line where the list has it.

@@ -165,6 +165,18 @@ fn a_version_of_ones_own() {
 }
 
 #[test]
+fn unit_tests_of_a_library_without_any() {
+    let findings = |manifest: &str| {
+        let files =
+            [("kv/a/Cargo.toml", manifest), ("kv/a/src/b.rs", "\n#[cfg(test)]\nmod tests;")];
+        let tree = files.map(|(path, text)| (PathBuf::from(path), text.as_bytes().to_vec())).into();
+        manifests::unbuilt_tests(Path::new(files[0].0), &tree).unwrap()
+    };
+    one(&findings("[lib]\ntest = false\n"), "kv/a/src/b.rs", "never run");
+    assert_eq!(findings("[lib]\ndoctest = false\n"), []);
+}
+
+#[test]
 fn a_thread_that_a_panic_of_its_test_would_not_stop() {
     let check = |guard: &str| {
         let sample = format!(
