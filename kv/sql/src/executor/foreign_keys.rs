@@ -7,7 +7,6 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::Executor;
-use super::children::Children;
 use crate::catalog::{Action, IndexState, Link, Parent, References, Table};
 use crate::codec::key;
 use crate::codec::range::KeyRange;
@@ -86,8 +85,9 @@ impl<'a> Executor<'a> {
             {
                 self.txn()?.undo_to(mark);
                 // Lists that were fetched meanwhile lack the rows that are back.
-                if self.listings > listings {
-                    self.children.iter_mut().for_each(Children::clear);
+                if let Some(children) = self.children.as_mut().filter(|_| self.listings > listings)
+                {
+                    children.clear();
                 }
                 self.reject(error).map(|()| false)
             }

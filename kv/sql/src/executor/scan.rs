@@ -9,7 +9,6 @@ use expr::program::decode_group;
 use super::fetched::joined;
 use super::memory::Reservation;
 use super::program::span_of;
-use super::turning::reverse_ties;
 use super::{Consumer, Evaluator, Executor};
 use crate::catalog::Column;
 use crate::codec::key;
@@ -48,10 +47,10 @@ impl<'a> Executor<'a> {
             if scan.is_reverse {
                 pairs.reverse();
             }
-            if let Some(columns) = scan.turn {
-                reverse_ties(scan, columns, &mut pairs)?;
-            }
-            return self.produce_all(scan, &pairs, consume);
+            return match scan.turn {
+                Some(columns) => self.produce_turning((scan, columns), pairs, consume),
+                None => self.produce_all(scan, &pairs, consume),
+            };
         }
         if let Some(columns) = scan.turn {
             return self.scan_turning((scan, columns), ranges, consume);

@@ -57,6 +57,24 @@ impl<'a> Executor<'a> {
         Ok(true)
     }
 
+    /// Produces all pairs of such a scan, which are given in the order of its first columns.
+    pub(super) fn produce_turning(
+        &mut self,
+        (scan, columns): (&Scan, usize),
+        mut pairs: Vec<(Bytes, Bytes)>,
+        consume: Consumer<'_, 'a>,
+    ) -> Result<bool> {
+        let mut rest = &mut pairs[..];
+        while let Some((first, _)) = rest.first() {
+            let prefix = prefix_of(scan, columns, first)?;
+            let count = rest.iter().take_while(|it| it.0.starts_with(prefix)).count();
+            let ties;
+            (ties, rest) = rest.split_at_mut(count);
+            ties.reverse();
+        }
+        self.produce_all(scan, &pairs, consume)
+    }
+
     fn scan_ties(
         &mut self,
         scan: &Scan,
@@ -71,20 +89,4 @@ impl<'a> Executor<'a> {
         }
         Ok(true)
     }
-}
-
-/// Reverses each run of pairs that are equal in the first columns.
-pub(super) fn reverse_ties(
-    scan: &Scan,
-    columns: usize,
-    mut pairs: &mut [(Bytes, Bytes)],
-) -> Result<()> {
-    while let Some((first, _)) = pairs.first() {
-        let prefix = prefix_of(scan, columns, first)?;
-        let count = pairs.iter().take_while(|it| it.0.starts_with(prefix)).count();
-        let (ties, rest) = pairs.split_at_mut(count);
-        ties.reverse();
-        pairs = rest;
-    }
-    Ok(())
 }

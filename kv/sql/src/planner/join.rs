@@ -231,27 +231,17 @@ impl Join {
         let mut open = Some(wanted.order.to_vec());
         let mut runs_once = !is_repeated;
         while !pending.is_empty() {
+            let may_pass = open.is_some() && !wanted.order.is_empty() && wanted.limit.is_some();
             let is_single = |(own, _, relation): &(Set, Set, Relation)| {
-                let usable = conditions
-                    .iter()
-                    .filter(|(set, _)| set & own != 0 && set & !(joined | own) == 0);
+                let usable = usable_by(&conditions, *own, joined);
                 relation.is_one_row(environment, usable.map(|it| &it.1).collect())
             };
-            let may_pass = open.is_some() && !wanted.order.is_empty() && wanted.limit.is_some();
             let single = (may_pass && pending.len() > 1)
                 .then(|| pending.iter().position(is_single))
                 .flatten();
-            let merit = |at: &usize| {
-                let (own, needs, relation) = &pending[*at];
-                let usable = conditions
-                    .iter()
-                    .filter(|(set, _)| set & own != 0 && set & !(joined | own) == 0);
-                let is_ready = pending.len() > 1 && needs & !(joined | own) == 0;
-                (is_ready.then(|| relation.merit(environment, usable, joined)), Reverse(*at))
-            };
             let next = single
                 .or_else(|| cheapest.find_map(|own| pending.iter().position(|it| it.0 == own)))
-                .or_else(|| (0..pending.len()).max_by_key(merit));
+                .or_else(|| most_promising(environment, &pending, &conditions, joined));
             let (own, _, relation) = pending.remove(next.unwrap_or(0));
             joined |= own;
             let usable = conditions
@@ -288,6 +278,30 @@ impl Join {
             .filter(conditions.into_iter().map(|(_, it)| it).collect());
         (plan, is_ordered || wanted.order.is_empty())
     }
+}
+
+/// Returns the conditions that can be checked once a relation follows those that are joined, and not before.
+fn usable_by(
+    conditions: &[(Set, Expr)],
+    own: Set,
+    joined: Set,
+) -> impl Iterator<Item = &(Set, Expr)> + Clone {
+    conditions.iter().filter(move |(set, _)| set & own != 0 && set & !(joined | own) == 0)
+}
+
+/// Returns the position of the relation to join next, without statistics. Each comes with its own set, and with those that it needs.
+fn most_promising(
+    environment: &Environment<'_>,
+    pending: &[(Set, Set, Relation)],
+    conditions: &[(Set, Expr)],
+    joined: Set,
+) -> Option<usize> {
+    (0..pending.len()).max_by_key(|at| {
+        let (own, needs, relation) = &pending[*at];
+        let is_ready = pending.len() > 1 && needs & !(joined | own) == 0;
+        let merit = || relation.merit(environment, usable_by(conditions, *own, joined), joined);
+        (is_ready.then(merit), Reverse(*at))
+    })
 }
 
 /// The slots of each relation of a join.

@@ -10,6 +10,9 @@ use crate::error::Result;
 use crate::plan::{Expr, Field, Operator, Plan, Query, Slot, Statement, Subquery, Test, slots_of};
 use crate::syntax::ast;
 
+/// Slots, each with the expression that fills it.
+type Cells = Vec<(Slot, Expr)>;
+
 impl Planner<'_> {
     /// Plans a statement. If it finds several references to a common table expression that draws random values, it begins again
     /// and lets them share their rows. A single reference keeps its keys, limits and locks.
@@ -56,8 +59,8 @@ impl Planner<'_> {
         &mut self,
         select: &ast::Select,
         items: &mut [(String, Expr)],
-    ) -> Result<(Vec<(Slot, Expr)>, Vec<Option<Expr>>)> {
-        let (mut kept, mut keys) = (Vec::<(Slot, Expr)>::new(), Vec::new());
+    ) -> Result<(Cells, Vec<Option<Expr>>)> {
+        let (mut kept, mut keys) = (Cells::new(), Vec::new());
         for key in &select.group {
             let scope = self.enter(Clause::Row);
             let name = select.items.iter().find_map(|item| match item {
