@@ -120,6 +120,8 @@ impl Planner<'_> {
         {
             order = renumbering_order(source, &join.conditions, assignments, &scope.fields);
         }
+        // An order matters when each row makes room for the next.
+        is_by_row &= order.is_empty();
         self.normalize(&mut join);
         let plan = sorted_input(&self.environment, join, &mut order, slice.end(), true);
         let plan = slice.of(plan, order, kept);

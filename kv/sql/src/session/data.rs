@@ -8,10 +8,9 @@ use super::{Session, maintenance};
 use crate::datum::{Collation, PACKET_BYTES_MAX, Value};
 use crate::error::{Error, Kind, Result, bail, public};
 use crate::executor::{Changes, Collected, Executor, Resources};
-use crate::fiber;
 use crate::plan::Statement;
 use crate::result::{Done, ResultColumn, Rows, Sink};
-use crate::store::Txn;
+use crate::store::{Interrupt, Txn};
 use crate::syntax::Parsed;
 use crate::syntax::ast::{self, Data, Locking};
 
@@ -102,7 +101,9 @@ impl Session {
             }
             None => run(self, None)?,
         };
-        rows.map_or(Ok(()), |(planned, rows)| send(&planned.columns, rows, sink))?;
+        if let Some((planned, rows)) = rows {
+            send(&planned.columns, rows, sink, &self.process.interrupt)?;
+        }
         let Changes { rows, affected, unchanged, duplicates, generated_id, last_id, .. } = changes;
         let info = match data {
             Data::Update { .. } => {
@@ -296,10 +297,18 @@ impl Session {
     }
 }
 
-fn send(columns: &[ResultColumn], rows: Collected, sink: &mut dyn Sink) -> Result<()> {
+/// Sends collected rows. The first is sent in any case: a killed `SLEEP` has a result.
+fn send(
+    columns: &[ResultColumn],
+    rows: Collected,
+    sink: &mut dyn Sink,
+    interrupt: &Interrupt,
+) -> Result<()> {
     sink.columns(columns.to_vec())?;
-    rows.into_rows().try_for_each(|row| {
-        fiber::share();
+    rows.into_rows().enumerate().try_for_each(|(at, row)| {
+        if at > 0 {
+            interrupt.check()?;
+        }
         Ok(sink.row(&Vec::from_iter(as_public(&row?, columns)))?)
     })
 }

@@ -255,9 +255,10 @@ impl Txn {
             let (wanted, catalog) = (self.wanted.take(), self.assumed_catalog.take());
             (self.prefetched, self.is_fresh) = (HashMap::new(), false);
             let (is_outrun, has_missed) = (take(&mut self.is_outrun), take(&mut self.has_missed));
+            let is_whole = result.is_ok();
             let stands = || {
                 Ok(!is_outrun
-                    && wanted.map_or(Ok(true), |it| self.acquire(it))?
+                    && wanted.map_or(Ok(true), |it| self.acquire(it, is_whole))?
                     && catalog.map_or(Ok(true), |it| self.store.is_recent(&it))?)
             };
             let result = match result {

@@ -6,7 +6,7 @@ use parking_lot::Mutex;
 use proto::Request;
 use proto::txn::{Read, Write};
 use rand::prelude::*;
-use sql::{Instance, Kind, Options, Session};
+use sql::{Instance, Kind, Options, ResultColumn, Session, Sink, Value};
 
 use crate::cluster::{Event, Stores, connect, execute, run};
 
@@ -266,7 +266,17 @@ fn disturbed(
     statement: &str,
     scripts: impl Fn(usize) -> String + Send + Sync + 'static,
 ) -> (Session, usize) {
-    let (stores, [other, _]) = sessions();
+    disturbed_after("DO 0", statement, scripts)
+}
+
+/// The same after a script that changes the tables.
+fn disturbed_after(
+    setup: &str,
+    statement: &str,
+    scripts: impl Fn(usize) -> String + Send + Sync + 'static,
+) -> (Session, usize) {
+    let (stores, [mut other, _]) = sessions();
+    execute(&mut other, setup).unwrap();
     let traffic = Arc::new(Mutex::new((other, 0, false)));
     let shared = traffic.clone();
     let mut session = connect(&stores.server(Options::default(), move |event| {
@@ -327,6 +337,52 @@ fn a_long_update_that_relates_rows_leaves_none_out() {
             "{statement}"
         );
     }
+}
+
+#[test]
+fn a_long_update_that_has_stopped_at_missing_parents_leaves_no_row_out() {
+    let setup = "CREATE TABLE p (id INT PRIMARY KEY); INSERT INTO p SELECT id FROM t; \
+        INSERT INTO p SELECT id + 1000 FROM t WHERE id NOT IN (300, 600); \
+        ALTER TABLE t ADD FOREIGN KEY (k) REFERENCES p (id)";
+    let (mut session, _) =
+        disturbed_after(setup, "UPDATE t SET k = id + 1000", |round| match round {
+            0 | 1 => format!("INSERT INTO p VALUES (1300 + 300 * {round})"),
+            _ => "DO 0".to_owned(),
+        });
+    assert_eq!(run(&mut session, "SELECT SUM(k = id + 1000) FROM t"), "1000");
+}
+
+#[test]
+fn a_long_update_in_order_leaves_no_row_out() {
+    let setup = "UPDATE t SET k = id; ALTER TABLE t ADD UNIQUE (k)";
+    let (mut session, _) =
+        disturbed_after(setup, "UPDATE t SET k = k + 1 ORDER BY k DESC", |round| match round {
+            0 | 1 => format!("{}; UPDATE t SET k = id WHERE id = 1000 + {round}", growth(round)),
+            _ => "DO 0".to_owned(),
+        });
+    assert_eq!(run(&mut session, "SELECT SUM(k = id + 1), COUNT(*) FROM t"), "1002 | 1002");
+}
+
+#[test]
+fn kill_query_ends_the_result_of_a_locking_query() {
+    /// Counts rows, and runs a statement at the first.
+    struct Killer(Session, String, usize);
+    impl Sink for Killer {
+        fn columns(&mut self, _: Vec<ResultColumn>) -> sql::Result<()> {
+            Ok(())
+        }
+        fn row(&mut self, _: &[Value]) -> sql::Result<()> {
+            self.2 += 1;
+            execute(&mut self.0, &std::mem::replace(&mut self.1, "DO 0".to_owned())).map(drop)
+        }
+    }
+    let server = Stores::new(64).server(Options::default(), |_| true);
+    let mut victim = connect(&server);
+    execute(&mut victim, NUMBERS).unwrap();
+    let kill = format!("KILL QUERY {}", run(&mut victim, "SELECT CONNECTION_ID()"));
+    let mut killer = Killer(connect(&server), kill, 0);
+    let ended = victim.execute_text(b"SELECT * FROM t FOR UPDATE", &mut killer);
+    assert_eq!((ended.err().map(|it| it.kind), killer.2), (Some(Kind::Interrupted), 1));
 }
 
 #[test]

@@ -131,8 +131,8 @@ impl Txn {
         Ok(keys.iter().map(|key| values[sorted.partition_point(|it| it < key)].clone()).collect())
     }
 
-    /// Locks the keys of a statement. Returns whether its result stands.
-    pub(super) fn acquire(&mut self, mut wanted: Buffer) -> Result<bool> {
+    /// Locks the keys of a statement, whose run `is_whole` unless an error has ended it. Returns whether its result stands.
+    pub(super) fn acquire(&mut self, mut wanted: Buffer, is_whole: bool) -> Result<bool> {
         // Rows come first. Otherwise two writers of one row could deadlock over its index entries.
         for wants_rows in [true, false] {
             let (mut rest, mut is_unchanged) = (all_keys(), true);
@@ -154,9 +154,9 @@ impl Txn {
                 }
             }
             if !is_unchanged {
-                // A row that is gone may have come back under another key, which the next run must not pass over.
-                self.long_runs =
-                    if rows > LONG_RUN_ROWS && !has_lost_row { self.long_runs + 1 } else { 0 };
+                // The next run must not pass over rows that this one has not reached, or one that is back under another key.
+                let counts = rows > LONG_RUN_ROWS && is_whole && !has_lost_row;
+                self.long_runs = if counts { self.long_runs + 1 } else { 0 };
                 return Ok(false);
             }
         }
