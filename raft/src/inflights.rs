@@ -2,15 +2,14 @@
 //!
 //! Invariant: the last indexes of the messages ascend, and `bytes` is the sum over the messages.
 
-use std::collections::VecDeque;
-
+use crate::short_queue::ShortQueue;
 use crate::types::Index;
 
 /// Messages sent and not yet answered.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Inflights {
     /// The last index and the size of each message.
-    messages: VecDeque<(Index, u64)>,
+    messages: ShortQueue<(Index, u64)>,
     /// The size of all of them.
     bytes: u64,
 }
@@ -44,9 +43,7 @@ impl Inflights {
 
     /// Frees the memory if there are none.
     pub(crate) fn release_buffer(&mut self) {
-        if self.messages.is_empty() {
-            self.messages = VecDeque::new();
-        }
+        self.messages.release_buffer();
     }
 
     /// Forgets all messages.

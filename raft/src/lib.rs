@@ -111,6 +111,7 @@ mod reconfigure;
 mod repair;
 mod replication;
 mod role;
+mod short_queue;
 mod snapshot;
 mod state;
 mod status;

@@ -1,6 +1,5 @@
 //! The node: inputs are methods, output is a [`Ready`].
 
-use std::collections::VecDeque;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
@@ -21,6 +20,7 @@ use crate::raft::Raft;
 use crate::raft_log::RaftLog;
 use crate::ready::{Ready, WriteReport};
 use crate::role::Role;
+use crate::short_queue::ShortQueue;
 use crate::state::State;
 use crate::status::Status;
 use crate::storage::Storage;
@@ -56,7 +56,7 @@ pub struct Node<S> {
     /// The number of the last `Ready`.
     number: u64,
     /// `Ready`s being written, oldest first.
-    writing: VecDeque<Writing>,
+    writing: ShortQueue<Writing>,
     /// Something was written since buffers were released.
     buffers_used: bool,
     /// [`Node::has_ready`] found nothing, and no input came since. Drivers poll after every input to any
@@ -106,7 +106,7 @@ impl<S: Storage> Node<S> {
             told_hard,
             vote_number: 0,
             number: 0,
-            writing: VecDeque::new(),
+            writing: ShortQueue::default(),
             buffers_used: false,
             quiet: AtomicBool::new(false),
         })
@@ -150,17 +150,23 @@ impl<S: Storage> Node<S> {
         }
     }
 
+    /// Frees the buffers that are empty, for a group that gets no further ticks for now.
+    pub fn shrink(&mut self) {
+        self.release_buffers();
+        let state = &mut self.raft.state;
+        state.outbox.shrink_to_fit();
+        state.reads.shrink_to_fit();
+    }
+
     /// Frees empty proposal buffers. There may be many groups, and few of them see a proposal between two ticks.
     fn release_buffers(&mut self) {
         if !self.buffers_used || !self.writing.is_empty() {
             return;
         }
         self.buffers_used = false;
-        self.writing = VecDeque::new();
+        self.writing.release_buffer();
         let state = &mut self.raft.state;
-        if state.promises.is_empty() {
-            state.promises = Vec::new();
-        }
+        state.promises.release_buffer();
         state.log.release_buffers();
         if let Role::Leader(leader) = &mut self.raft.role {
             leader.progress.iter_mut().for_each(|progress| progress.inflights.release_buffer());
@@ -333,12 +339,16 @@ impl<S: Storage> Node<S> {
     pub fn ready_into(&mut self, ready: &mut Ready) {
         ready.clear();
         *self.quiet.get_mut() = false;
+        // Appends go straight into the caller's buffer, which is in the processor's cache however many groups there are.
+        if self.raft.state.outbox.is_empty() {
+            std::mem::swap(&mut ready.messages, &mut self.raft.state.outbox);
+        }
         let own = self.send_gathered();
         self.number += 1;
         ready.number = self.number;
         let state = &mut self.raft.state;
         std::mem::swap(&mut ready.messages, &mut state.outbox);
-        std::mem::swap(&mut ready.promises, &mut state.promises);
+        ready.promises.extend(std::iter::from_fn(|| state.promises.pop_front()));
         std::mem::swap(&mut ready.reads, &mut state.reads);
         state.log.hand_out(&mut ready.entries, &mut ready.repaired);
         ready.snapshot = state.log.hand_out_snapshot();

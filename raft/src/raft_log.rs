@@ -16,8 +16,6 @@
 mod damage;
 mod tail;
 
-use std::collections::VecDeque;
-
 pub(crate) use self::damage::Fetched;
 use self::damage::Held;
 use self::tail::Tail;
@@ -25,6 +23,7 @@ use crate::entry::{ENTRY_OVERHEAD_BYTES, Entries, Entry, Payload, prefix_within}
 use crate::error::{ConfigError, StepError, StorageError};
 use crate::membership::Membership;
 use crate::message::Snapshot;
+use crate::short_queue::ShortQueue;
 use crate::storage::{InitialState, Storage};
 use crate::types::{EntryId, Index, Term};
 
@@ -73,7 +72,7 @@ pub(crate) struct RaftLog<S> {
 #[derive(Debug)]
 struct InApply {
     /// The last index, the size, and the command bytes of each hand-out.
-    chunks: VecDeque<(Index, u64, u64)>,
+    chunks: ShortQueue<(Index, u64, u64)>,
     bytes: u64,
     bytes_max: u64,
     /// No more until something is applied.
@@ -122,7 +121,7 @@ impl<S: Storage> RaftLog<S> {
         };
         let faulty = state.faulty.iter().copied().filter(needed).collect();
         let in_apply = InApply {
-            chunks: VecDeque::new(),
+            chunks: ShortQueue::default(),
             bytes: 0,
             bytes_max: applying_bytes_max,
             paused: false,
@@ -192,7 +191,10 @@ impl<S: Storage> RaftLog<S> {
                 false => Err(StorageError::Compacted { up_to: snapshot.last.index }),
             };
         }
-        self.storage.term(index)
+        match self.tail.term_before(index) {
+            Some(term) if index >= self.storage.first_index() => Ok(term),
+            _ => self.storage.term(index),
+        }
     }
 
     /// Returns whether the log holds this entry (and so, by Log Matching, all before it).
@@ -609,9 +611,7 @@ impl<S: Storage> RaftLog<S> {
 
     /// Frees empty buffers.
     pub(crate) fn release_buffers(&mut self) {
-        if self.in_apply.chunks.is_empty() {
-            self.in_apply.chunks = VecDeque::new();
-        }
+        self.in_apply.chunks.release_buffer();
         self.tail.release_buffers();
     }
 

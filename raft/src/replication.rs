@@ -360,12 +360,12 @@ impl<S: Storage> Raft<S> {
     /// Sends `AppendAccepted` up to `index`. `State::send` holds it back until the entries are
     /// durable.
     ///
-    /// With `SendPolicy::Coalesce`, if the last message in `state.promises` is an acknowledgement
-    /// for the same receiver and term, raise its index instead of adding another.
+    /// With `SendPolicy::Coalesce`, if the message at the back of `state.promises` is an
+    /// acknowledgement for the same receiver and term, raise its index instead of adding another.
     fn acknowledge(&mut self, to: NodeId, index: Index) {
         // stage 2ab
         if self.state.config.send == SendPolicy::Coalesce
-            && let Some(waiting) = self.state.promises.last_mut()
+            && let Some(waiting) = self.state.promises.back_mut()
             && (waiting.to, waiting.term) == (to, self.state.term)
             && let Body::AppendAccepted { index: earlier } = &mut waiting.body
         {

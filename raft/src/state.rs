@@ -9,6 +9,7 @@ use crate::membership::Membership;
 use crate::message::{Body, Message, Vote};
 use crate::raft_log::RaftLog;
 use crate::read_index::queue::ReadOutcome;
+use crate::short_queue::ShortQueue;
 use crate::storage::Storage;
 use crate::types::{EntryId, HardState, NodeId, Term};
 
@@ -45,7 +46,7 @@ pub(crate) struct State<S> {
     pub(crate) outbox: Vec<Message>,
     /// Messages that wait until what was written before them is durable: votes and acknowledgements,
     /// among them this node's own to itself.
-    pub(crate) promises: Vec<Message>,
+    pub(crate) promises: ShortQueue<Message>,
     /// Reads that were confirmed or failed.
     pub(crate) reads: Vec<ReadOutcome>,
     /// Reads that were forwarded to `leader` and are not answered.
@@ -76,7 +77,7 @@ impl<S: Storage> State<S> {
             election_timeout: 0,
             leader_unheard,
             outbox: Vec::new(),
-            promises: Vec::new(),
+            promises: ShortQueue::default(),
             reads: Vec::new(),
             forwarded_reads: Vec::new(),
         };
@@ -204,7 +205,7 @@ impl<S: Storage> State<S> {
         };
         let message = Message { from: self.config.id, to, term, body };
         if waits || to == message.from {
-            self.promises.push(message);
+            self.promises.push_back(message);
         } else {
             if self.outbox.capacity() == 0 {
                 // Enough for the heartbeats of a group of three, which most groups are.

@@ -10,9 +10,8 @@
 //! state machine share it. Invariants: batches are not empty and join without gaps; the open batch
 //! follows them.
 
-use std::collections::VecDeque;
-
 use crate::entry::{BATCH_ENTRIES_MAX, Entries, Entry};
+use crate::short_queue::ShortQueue;
 use crate::types::{EntryId, Index, Term};
 
 /// A batch with its index range, so that lookups touch no entries.
@@ -29,7 +28,9 @@ struct Sealed {
 pub(super) struct Tail {
     /// The index of the first entry, or where it would stand.
     first: Index,
-    batches: VecDeque<Sealed>,
+    /// The term of the entry before it, if that was here. The next append names that entry.
+    term_before: Option<Term>,
+    batches: ShortQueue<Sealed>,
     open: Vec<Entry>,
     /// The index after the last sealed entry.
     sealed_end: Index,
@@ -98,25 +99,25 @@ impl Tail {
             batch.end = from;
             batch.entries = batch.entries.cut(0, (from.0 - batch.first.0) as usize);
         }
-        self.first = self.first.min(from);
+        if from < self.first {
+            (self.first, self.term_before) = (from, None);
+        }
         self.sealed_end = self.sealed_end.min(from);
     }
 
     /// Forgets whole batches up to `up_to`. A batch is kept while any of its entries is needed.
     pub(super) fn forget_to(&mut self, up_to: Index) {
-        while let Some(end) = self.batches.front().map(|batch| batch.end)
-            && end <= up_to.next()
+        while let Some(batch) = self.batches.front()
+            && batch.end <= up_to.next()
         {
-            self.first = end;
+            (self.first, self.term_before) = (batch.end, Some(batch.entries.last_id().term));
             self.batches.pop_front();
         }
     }
 
     /// Frees empty buffers.
     pub(super) fn release_buffers(&mut self) {
-        if self.batches.is_empty() {
-            self.batches = VecDeque::new();
-        }
+        self.batches.release_buffer();
         if self.open.is_empty() {
             self.open = Vec::new();
         }
@@ -139,6 +140,11 @@ impl Tail {
         self.get(index).map(|entry| entry.term)
     }
 
+    /// Returns the term of an entry that has left the tail, if it was the last to do so.
+    pub(super) fn term_before(&self, index: Index) -> Option<Term> {
+        self.term_before.filter(|_| index.next() == self.first)
+    }
+
     /// Returns the shared entries from `lo` up to `hi` that stand in one batch. Both bounds must be
     /// in the sealed part.
     #[inline]
@@ -157,7 +163,7 @@ impl Tail {
         match self.batches.back() {
             // Most lookups hit the last batch.
             Some(batch) if batch.first <= index => batch,
-            _ => &self.batches[self.batches.partition_point(|batch| batch.end <= index)],
+            _ => self.batches.search(|batch| batch.end <= index).expect("the entry is sealed"),
         }
     }
 
