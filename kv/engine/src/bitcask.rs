@@ -404,18 +404,28 @@ fn read_record(
     Ok(())
 }
 
+impl Shared {
+    /// Commits a frame, in a group with those of other threads.
+    fn submit(&self, draft: Draft, durability: Durability) -> Result<()> {
+        if draft.ranges.is_empty() && draft.slots.is_empty() {
+            return self.check_poison();
+        }
+        let bytes = draft.len() as usize;
+        self.queue.write(Some(draft), bytes, durability, self.options.group_bytes, |group| {
+            self.commit(group);
+        })
+    }
+}
+
 impl Engine for Bitcask {
     fn write(&self, batch: Batch, durability: Durability) -> Result<()> {
-        let plan = Plan::new(batch)?;
-        if plan.is_empty() {
-            return self.shared.check_poison();
-        }
-        let shared = &self.shared;
-        let draft = Draft::new(plan)?;
-        let bytes = draft.len() as usize;
-        shared.queue.write(Some(draft), bytes, durability, shared.options.group_bytes, |group| {
-            shared.commit(group);
-        })
+        let draft = Draft::new(Plan::borrowing(&batch)?)?;
+        drop(batch);
+        self.shared.submit(draft, durability)
+    }
+
+    fn write_borrowed(&self, batch: &Batch, durability: Durability) -> Result<()> {
+        self.shared.submit(Draft::new(Plan::borrowing(batch)?)?, durability)
     }
 
     fn get(&self, cf: Cf, key: &[u8]) -> Result<Option<Bytes>> {

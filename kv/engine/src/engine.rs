@@ -108,6 +108,14 @@ pub trait Engine: Debug + Send + Sync + 'static {
     /// A failed write or sync poisons the engine: this and every later write fails.
     fn write(&self, batch: Batch, durability: Durability) -> Result<()>;
 
+    /// Like [`Engine::write`], for a caller that keeps the batch, such as to try again on a full disk.
+    ///
+    /// # Errors
+    /// As [`Engine::write`].
+    fn write_borrowed(&self, batch: &Batch, durability: Durability) -> Result<()> {
+        self.write(batch.clone(), durability)
+    }
+
     /// Reads the newest value of a key.
     ///
     /// # Errors

@@ -1,5 +1,7 @@
 //! A normalized batch: its writes in the order in which an index applies them.
 
+use std::ops::Deref;
+
 use bytes::Bytes;
 
 use crate::{Batch, Cf, Error, Range, Result, Write};
@@ -15,54 +17,78 @@ pub const BATCH_BYTES_MAX: usize = 1 << 30;
 
 /// The last write of a key in a batch.
 #[derive(Clone, Debug)]
-pub(crate) struct Point {
+pub(crate) struct Point<B = Bytes> {
     pub(crate) cf: Cf,
-    pub(crate) key: Bytes,
+    pub(crate) key: B,
     /// The value; `None` removes the key.
-    pub(crate) value: Option<Bytes>,
+    pub(crate) value: Option<B>,
 }
 
 /// The same as a batch: first all ranges are removed, then each key is written at most once.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Plan {
+pub(crate) struct Plan<B = Bytes> {
     pub(crate) ranges: Vec<(Cf, Range)>,
     /// Ascending by column family and key, each once.
-    pub(crate) points: Vec<Point>,
+    pub(crate) points: Vec<Point<B>>,
 }
 
 impl Plan {
     /// Orders the writes of a batch.
     pub(crate) fn new(batch: Batch) -> Result<Plan> {
-        let mut plan = Plan::default();
-        let mut bytes = 0;
-        let writes = batch.into_iter();
-        plan.points.reserve_exact(writes.len());
-        for write in writes {
-            bytes += check(&write)?;
+        let mut plan = Plan::with_room_for(&batch)?;
+        for write in batch {
             match write {
                 Write::Put { cf, key, value } => {
                     plan.points.push(Point { cf, key, value: Some(value) });
                 }
                 Write::Delete { cf, key } => plan.points.push(Point { cf, key, value: None }),
-                Write::DeleteRange { cf, range } => {
-                    plan.points.retain(|point| point.cf != cf || !range.contains(&point.key));
-                    if range.end.as_ref().is_none_or(|end| range.start < *end) {
-                        plan.ranges.push((cf, range));
-                    }
-                }
+                Write::DeleteRange { cf, range } => plan.delete_range(cf, range),
             }
         }
+        plan.sort();
+        Ok(plan)
+    }
+}
+
+impl<'a> Plan<&'a [u8]> {
+    /// Orders the writes of a batch that keeps its keys and values.
+    pub(crate) fn borrowing(batch: &'a Batch) -> Result<Plan<&'a [u8]>> {
+        let mut plan = Plan::<&[u8]>::with_room_for(batch)?;
+        for write in batch.writes() {
+            match write {
+                Write::Put { cf, key, value } => {
+                    plan.points.push(Point { cf: *cf, key, value: Some(value) });
+                }
+                Write::Delete { cf, key } => plan.points.push(Point { cf: *cf, key, value: None }),
+                Write::DeleteRange { cf, range } => plan.delete_range(*cf, range.clone()),
+            }
+        }
+        plan.sort();
+        Ok(plan)
+    }
+}
+
+impl<B: Deref<Target = [u8]>> Plan<B> {
+    /// Returns an empty plan, if the batch is within the limits.
+    fn with_room_for(batch: &Batch) -> Result<Plan<B>> {
+        let bytes = batch.writes().iter().map(check).sum::<Result<usize>>()?;
         if bytes > BATCH_BYTES_MAX {
             return Err(Error::Invalid(format!(
                 "the batch has {bytes} bytes, more than {BATCH_BYTES_MAX}: split it"
             )));
         }
-        plan.sort();
-        Ok(plan)
+        Ok(Plan { ranges: Vec::new(), points: Vec::with_capacity(batch.len()) })
+    }
+
+    fn delete_range(&mut self, cf: Cf, range: Range) {
+        self.points.retain(|point| point.cf != cf || !range.contains(&point.key));
+        if range.end.as_ref().is_none_or(|end| range.start < *end) {
+            self.ranges.push((cf, range));
+        }
     }
 
     fn sort(&mut self) {
-        let ascending = |a: &Point, b: &Point| (a.cf, &a.key) < (b.cf, &b.key);
+        let ascending = |a: &Point<B>, b: &Point<B>| (a.cf, &*a.key) < (b.cf, &*b.key);
         if self.points.is_sorted_by(ascending) {
             return;
         }
@@ -73,7 +99,7 @@ impl Plan {
         }
         // Of several writes of a key the last one stays.
         self.points.dedup_by(|later, kept| {
-            let is_same = later.cf == kept.cf && later.key == kept.key;
+            let is_same = later.cf == kept.cf && *later.key == *kept.key;
             if is_same {
                 std::mem::swap(later, kept);
             }

@@ -17,6 +17,7 @@ mod neighbours;
 mod skipping;
 mod survey;
 
+use std::borrow::Borrow;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -131,20 +132,34 @@ impl Gaps {
         }
         Ok(())
     }
-}
 
-impl Engine for Gaps {
-    fn write(&self, batch: Batch, durability: Durability) -> Result<()> {
-        let deleted = self.neighbours.lock().due(batch.writes().iter().filter_map(deleted));
+    /// Lets `write` put a batch into the engine, and keeps the gaps in step.
+    fn write_with<B: Borrow<Batch>>(
+        &self,
+        batch: B,
+        write: impl FnOnce(B) -> Result<()>,
+    ) -> Result<()> {
+        let writes = batch.borrow().writes();
+        let deleted = self.neighbours.lock().due(writes.iter().filter_map(deleted));
         let shared = self.writing.read();
-        let cuts = self.cut(batch.writes().iter().filter_map(revived));
-        self.engine.write(batch, durability)?;
+        let cuts = self.cut(writes.iter().filter_map(revived));
+        write(batch)?;
         drop(shared);
         if !cuts.is_empty() || !deleted.is_empty() {
             // The write has succeeded. Whoever needs data that cannot be read will report it.
             let _ = self.learn(&cuts, &deleted);
         }
         Ok(())
+    }
+}
+
+impl Engine for Gaps {
+    fn write(&self, batch: Batch, durability: Durability) -> Result<()> {
+        self.write_with(batch, |batch| self.engine.write(batch, durability))
+    }
+
+    fn write_borrowed(&self, batch: &Batch, durability: Durability) -> Result<()> {
+        self.write_with(batch, |batch| self.engine.write_borrowed(batch, durability))
     }
 
     fn get(&self, cf: Cf, key: &[u8]) -> Result<Option<Bytes>> {

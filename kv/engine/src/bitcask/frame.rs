@@ -92,7 +92,7 @@ fn u64_at(bytes: &[u8], at: usize) -> u64 {
 #[derive(Clone, Debug)]
 pub(super) struct Slot {
     pub(super) cf: Cf,
-    pub(super) key: Bytes,
+    key_len: u16,
     pub(super) kind: Kind,
     /// Where the record starts in the frame.
     pub(super) offset: u32,
@@ -103,7 +103,7 @@ pub(super) struct Slot {
 impl Slot {
     /// The size of the record in bytes.
     pub(super) fn record_len(&self) -> u64 {
-        record_len(self.key.len(), self.value_len)
+        record_len(self.key_len.into(), self.value_len)
     }
 }
 
@@ -124,7 +124,7 @@ pub(super) struct Draft {
 
 impl Draft {
     /// Encodes a batch.
-    pub(super) fn new(plan: Plan) -> Result<Draft> {
+    pub(super) fn new(plan: Plan<&[u8]>) -> Result<Draft> {
         let size = frame_len(&plan);
         if size > FRAME_BYTES_MAX {
             return Err(Error::Invalid(format!(
@@ -148,15 +148,15 @@ impl Draft {
         }
         let mut slots = Vec::with_capacity(plan.points.len());
         for point in plan.points {
-            let (kind, value) = match &point.value {
-                Some(value) => (Kind::Put, &value[..]),
+            let (kind, value) = match point.value {
+                Some(value) => (Kind::Put, value),
                 None => (Kind::Delete, &[][..]),
             };
             let offset = bytes.len() as u32;
-            push_record(&mut bytes, kind, point.cf, &point.key, &[value]);
+            push_record(&mut bytes, kind, point.cf, point.key, &[value]);
             slots.push(Slot {
                 cf: point.cf,
-                key: point.key,
+                key_len: point.key.len() as u16,
                 kind,
                 offset,
                 value_len: value.len() as u32,
@@ -169,6 +169,11 @@ impl Draft {
     /// The size of the frame on disk in bytes.
     pub(super) fn len(&self) -> u64 {
         self.bytes.len().next_multiple_of(ALIGNMENT) as u64
+    }
+
+    /// Returns the key of one of its slots.
+    pub(super) fn key(&self, slot: &Slot) -> &[u8] {
+        &self.bytes[slot.offset as usize + RECORD_HEAD..][..slot.key_len.into()]
     }
 
     /// Whether it only removes.
@@ -188,14 +193,14 @@ impl Draft {
     }
 }
 
-fn frame_len(plan: &Plan) -> usize {
+fn frame_len(plan: &Plan<&[u8]>) -> usize {
     let ranges = plan.ranges.iter().map(|(_, range)| {
         RECORD_HEAD + range.start.len() + 1 + range.end.as_ref().map_or(0, Bytes::len)
     });
     let points = plan
         .points
         .iter()
-        .map(|point| RECORD_HEAD + point.key.len() + point.value.as_ref().map_or(0, Bytes::len));
+        .map(|point| RECORD_HEAD + point.key.len() + point.value.map_or(0, <[u8]>::len));
     (FRAME_HEAD + ranges.sum::<usize>() + points.sum::<usize>()).next_multiple_of(ALIGNMENT)
 }
 

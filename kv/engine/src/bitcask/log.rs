@@ -429,8 +429,8 @@ impl Shared {
     ///
     /// The first frame starts at `log.end` and has the sequence number `log.last_seq + 1`. Take
     /// `Index::write`. For each draft, remove its `ranges` first (`delete_range`), then `apply` its
-    /// `slots`, one column family at a time: a put maps to its `Location`, with the slot's `prefix`,
-    /// and a tombstone to `None`. Call `publish` once, at the end, so that no reader sees part of a batch.
+    /// `slots`, one column family at a time. `Draft::key` of a put maps to its `Location`, with the slot's
+    /// `prefix`, and that of a tombstone to `None`. Call `publish` once, at the end, so that no reader sees part of a batch.
     ///
     /// Merges depend on the byte counts. A put adds to the segment's `puts` and `live`; a
     /// tombstone, of a key or a range, adds to its `removals`. Report each replaced or removed
@@ -472,7 +472,7 @@ impl Shared {
                             prefix: Some(slot.prefix),
                         };
                         let value = (slot.kind == Kind::Put).then_some(location);
-                        Change { key: &slot.key, value }
+                        Change { key: draft.key(slot), value }
                     })
                     .collect();
                 let mut after = slots.iter();
