@@ -13,7 +13,7 @@ mod install;
 mod merge;
 mod shards;
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -24,6 +24,7 @@ use raft::confchange::{self, Change};
 use raft::{Entries, Entry, Payload};
 
 use crate::change::PeerChange;
+use crate::collections::{ByRegion, RegionIds};
 use crate::consistency::CompareEntry;
 use crate::error::{Error, Result};
 use crate::format::{self, AppliedState, FIRST, MergeState, RegionState, SnapshotMeta};
@@ -31,7 +32,7 @@ use crate::machine::{StateMachine, range_of};
 use crate::sharding::Sharding;
 use crate::snapshot::Source;
 use crate::split::Split;
-use crate::task::{Applied, ChangeKind, Changed, CommandResult, Done, Task, Written, is_of_region};
+use crate::task::{Applied, ChangeKind, Changed, CommandResult, Done, Task, is_of_region};
 use bulk::Bulk;
 use commands::{CommandRun, Locals};
 
@@ -42,7 +43,7 @@ pub use bulk::{BulkJob, BulkResult};
 pub struct Applier<M: StateMachine> {
     engine: Arc<dyn Engine>,
     machine: M,
-    regions: BTreeMap<RegionId, AppliedRegion>,
+    regions: ByRegion<AppliedRegion>,
     /// Regions whose entries are skipped until a snapshot is installed.
     damaged: BTreeSet<RegionId>,
     /// Tasks that have not begun, oldest first.
@@ -68,7 +69,7 @@ struct Group<R> {
     /// Results that are valid once the batch is written.
     done: Vec<Done<R>>,
     /// Regions with writes in the batch, which must be written before one of them executes again.
-    regions: Vec<RegionId>,
+    regions: RegionIds,
     /// Those of them whose peers are compared in the state after the batch.
     compared: Vec<RegionId>,
     /// Bytes of keys and values in the batch.
@@ -115,13 +116,13 @@ impl<M: StateMachine> Applier<M> {
         let group = Group {
             batch: Batch::new(),
             done: Vec::new(),
-            regions: Vec::new(),
+            regions: RegionIds::default(),
             compared: Vec::new(),
             bytes: 0,
             durability: Durability::Never,
             resets_machine: false,
         };
-        let (regions, queue) = (BTreeMap::new(), VecDeque::new());
+        let (regions, queue) = (ByRegion::default(), VecDeque::new());
         let damaged = BTreeSet::new();
         Applier {
             engine,
@@ -168,6 +169,10 @@ impl<M: StateMachine> Applier<M> {
             self.group.resets_machine = false;
         }
         self.run_shards()?;
+        // Most tasks have a put, an applied index and a result.
+        self.group.batch.reserve(2 * self.queue.len());
+        self.group.done.reserve(self.queue.len());
+        self.group.regions.reserve(self.queue.len());
         self.run_queue()?;
         self.bulk.progressed();
         Ok(std::mem::take(&mut self.group.done))
@@ -228,12 +233,12 @@ impl<M: StateMachine> Applier<M> {
         if !group.batch.is_empty() {
             let is_synced = group.durability == Durability::Always;
             let durability = if is_synced { Durability::Always } else { self.lazy };
-            self.engine.write(group.batch.clone(), durability)?;
+            self.engine.write_borrowed(&group.batch, durability)?;
         }
         group.durability = Durability::Never;
         group.batch = Batch::new();
         group.bytes = 0;
-        group.regions.clear();
+        group.regions = RegionIds::default();
         for region in std::mem::take(&mut group.compared) {
             let source = self.take_snapshot(region, 0)?;
             self.group.done.extend(source.map(|source| Done::Checksum(region, source)));
@@ -293,7 +298,9 @@ impl<M: StateMachine> Applier<M> {
             Task::Flush => {
                 self.engine.flush()?;
                 let applied = |(id, it): (&RegionId, &AppliedRegion)| (*id, it.applied.id.index);
-                Ok(Some(Done::Flushed(self.regions.iter().map(applied).collect())))
+                let mut applied: Vec<_> = self.regions.iter().map(applied).collect();
+                applied.sort_unstable();
+                Ok(Some(Done::Flushed(applied)))
             }
         }
     }
@@ -310,9 +317,8 @@ impl<M: StateMachine> Applier<M> {
         }
         // The region was removed meanwhile, and its entries with it.
         let Some(mut loaded) = self.regions.get(&region).cloned() else { return Ok(None) };
-        let (outcomes, changes, written) = (Vec::new(), Vec::new(), Written::default());
-        let (last, key_hashes) = (loaded.applied.id, Vec::new());
-        let mut done = Applied { region, last, time: 0, outcomes, changes, written, key_hashes };
+        let last = loaded.applied.id;
+        let mut done = Applied::nothing(region, last);
         let is_cut = self.apply_commands(&mut entered, &mut loaded, &mut done)?;
         let after = |index| entered.entries.iter().flatten().find(move |entry| entry.index > index);
         let goes_on = after(loaded.applied.id.index).is_some_and(|entry| {
@@ -377,7 +383,7 @@ impl<M: StateMachine> Applier<M> {
         done.last = loaded.applied.id;
         done.time = loaded.applied.time;
         put_applied(&mut self.group.batch, done.region, loaded.applied);
-        self.group.regions.push(done.region);
+        self.group.regions.insert(done.region);
         self.regions.insert(done.region, loaded);
     }
 
@@ -553,7 +559,8 @@ fn leave_joint(state: &RegionState) -> CommandResult<RegionState> {
 fn coalesce<M: StateMachine>(tasks: Vec<Task<M>>) -> Vec<Task<M>> {
     let mut out: Vec<Task<M>> = Vec::with_capacity(tasks.len());
     // Where the task of each region stands, since the last task that is no application.
-    let mut open: BTreeMap<RegionId, usize> = BTreeMap::new();
+    let mut open = ByRegion::<usize>::default();
+    open.reserve(tasks.len());
     for task in tasks {
         match task {
             Task::Apply { region, mut entries, mut locals } => match open.get(&region) {
@@ -569,7 +576,7 @@ fn coalesce<M: StateMachine>(tasks: Vec<Task<M>>) -> Vec<Task<M>> {
                 }
             },
             other => {
-                open.clear();
+                open = ByRegion::default();
                 out.push(other);
             }
         }

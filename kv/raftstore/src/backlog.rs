@@ -3,10 +3,9 @@
 //! Nobody waits for them. So a follower applies once per tick, with one applied state per region and one batch of the
 //! engine, instead of once per append.
 
-use std::collections::BTreeSet;
-
 use proto::peer::RegionId;
 
+use crate::collections::RegionIds;
 use crate::machine::StateMachine;
 use crate::task::Task;
 
@@ -17,7 +16,7 @@ const BYTES_MAX: u64 = 64 << 10;
 #[derive(Debug)]
 pub(crate) struct Backlog<M: StateMachine> {
     tasks: Vec<Task<M>>,
-    regions: BTreeSet<RegionId>,
+    regions: RegionIds,
     bytes: u64,
     /// Whether the next output keeps nothing back.
     pub(crate) is_due: bool,
@@ -25,7 +24,7 @@ pub(crate) struct Backlog<M: StateMachine> {
 
 impl<M: StateMachine> Default for Backlog<M> {
     fn default() -> Backlog<M> {
-        Backlog { tasks: Vec::new(), regions: BTreeSet::new(), bytes: 0, is_due: false }
+        Backlog { tasks: Vec::new(), regions: RegionIds::default(), bytes: 0, is_due: false }
     }
 }
 

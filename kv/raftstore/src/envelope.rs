@@ -7,6 +7,8 @@
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use proto::peer::Epoch;
 
+use crate::collections::Few;
+
 /// The version of the layout.
 const VERSION: u8 = 1;
 
@@ -22,7 +24,7 @@ pub(crate) struct Envelope {
     pub(crate) epoch: Epoch,
     /// Time at which the commands are executed, in the unit of the state machine.
     pub(crate) time: u64,
-    pub(crate) commands: Vec<Bytes>,
+    pub(crate) commands: Few<Bytes>,
 }
 
 impl Envelope {
@@ -57,7 +59,7 @@ impl Envelope {
         }
         let epoch = Epoch { conf_ver: rest.get_u64(), version: rest.get_u64() };
         let time = rest.get_u64();
-        let mut commands = Vec::new();
+        let mut commands = Few::new();
         while !rest.is_empty() {
             if rest.len() < COMMAND_OVERHEAD_BYTES {
                 return None;
@@ -81,7 +83,7 @@ mod tests {
         let envelope = Envelope {
             epoch: Epoch { conf_ver: 3, version: 4 },
             time: 5,
-            commands: vec![Bytes::from_static(b"one"), Bytes::new()],
+            commands: vec![Bytes::from_static(b"one"), Bytes::new()].into(),
         };
         let bytes = envelope.encode();
         assert_eq!(Envelope::decode(&bytes), Some(envelope));

@@ -204,8 +204,13 @@ pub fn decode_id(bytes: &[u8]) -> Option<EntryId> {
 /// ```
 #[must_use]
 pub fn encode_hard_state(state: HardState) -> Vec<u8> {
-    let vote = state.vote.unwrap_or(NodeId(0)).0;
-    [state.term.0.to_be_bytes(), vote.to_be_bytes(), state.commit.0.to_be_bytes()].concat()
+    hard_state_bytes(state).to_vec()
+}
+
+/// The same without an allocation.
+pub(crate) fn hard_state_bytes(state: HardState) -> [u8; 24] {
+    let numbers = [state.term.0, state.vote.unwrap_or(NodeId(0)).0, state.commit.0];
+    numbers.map(u64::to_be_bytes).as_flattened().try_into().expect("three numbers have 24 bytes")
 }
 
 /// Decodes what [`encode_hard_state`] wrote.

@@ -18,7 +18,7 @@ pub(crate) struct Hibernation {
     /// Offer of this leader to its followers.
     pub(crate) offer: Option<Box<Offer>>,
     /// Offer of the leader to this follower that is not answered yet.
-    pub(crate) offered: Option<(NodeId, Term, u64)>,
+    pub(crate) offered: Option<Box<(NodeId, Term, u64)>>,
     /// Last index of the log at the previous tick.
     pub(crate) last_at_tick: Index,
     /// Ticks that it was awake since a message from the leader itself.

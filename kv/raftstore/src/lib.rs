@@ -54,6 +54,7 @@ mod applier;
 mod backlog;
 mod change;
 mod clock;
+mod collections;
 mod config;
 mod consistency;
 mod entry;

@@ -10,6 +10,7 @@ use std::collections::BTreeMap;
 use proto::link::{Commit, LinkMessage};
 use proto::peer::{RegionId, StoreId};
 
+use crate::collections::ByRegion;
 use crate::config::Config;
 
 /// Ticks for which commit indexes are sent without delay after a store has asked for a read index.
@@ -58,7 +59,7 @@ struct Link {
     /// Tick since which it is down; `None` if it has not been up since the connection was made.
     down_since: Option<u64>,
     /// Commit indexes that the other store has not been told.
-    commits: BTreeMap<RegionId, Commit>,
+    commits: ByRegion<Commit>,
     /// Tick until which readers on the other store may be waiting for commit indexes.
     eager_until: u64,
 }
@@ -96,7 +97,7 @@ impl Links {
             return;
         }
         let state = if is_announced { LinkState::Down } else { LinkState::Absent };
-        let commits = BTreeMap::new();
+        let commits = ByRegion::default();
         let mut link = Link { state, heard: None, down_since: None, commits, eager_until: 0 };
         self.out.extend(is_announced.then(|| (store, link.heartbeat(false))));
         self.links.insert(store, link);
@@ -192,7 +193,9 @@ impl Link {
     }
 
     fn heartbeat(&mut self, hears: bool) -> LinkMessage {
-        let commits = std::mem::take(&mut self.commits).into_values().collect();
+        let mut commits: Vec<Commit> = self.commits.drain().map(|(_, commit)| commit).collect();
+        self.commits.shrink_to(commits.len());
+        commits.sort_unstable_by_key(|(follower, _)| follower.region);
         LinkMessage::Heartbeat { hears, commits }
     }
 

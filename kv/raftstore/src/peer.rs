@@ -14,6 +14,7 @@ use raft::{
 };
 
 use crate::clock::RegionClock;
+use crate::collections::Few;
 use crate::config::Config;
 use crate::consistency::{Comparison, OwnChecksum};
 use crate::envelope::{COMMAND_OVERHEAD_BYTES, Envelope};
@@ -182,6 +183,18 @@ impl<L> Peer<L> {
         }
     }
 
+    /// Starts to load it into the processor's cache. With many regions it has left that since its last input, and the
+    /// fields of a step would otherwise arrive one after the other.
+    pub(crate) fn prefetch(&self) {
+        engine::prefetch(&self.node);
+        engine::prefetch(&self.region);
+        engine::prefetch(&self.proposals);
+        engine::prefetch(&self.hibernation);
+        engine::prefetch(&self.reads);
+        engine::prefetch(&self.region.peers[..]);
+        engine::prefetch(self.node.progress());
+    }
+
     /// Whether it has the region's data.
     pub(crate) fn is_initialised(&self) -> bool {
         !self.region.peers.is_empty()
@@ -285,6 +298,15 @@ impl<L> Peer<L> {
             || self.repair.is_some() && self.region.peers.len() > 1;
         let has_long_log = self.compact.is_some() || self.compaction_due(config).is_some();
         !is_whole || waits || has_snapshot || has_long_log
+    }
+
+    /// Begins hibernation at tick `now`, unless it has begun, and frees the memory that its last requests took.
+    pub(crate) fn hibernate(&mut self, now: u64) {
+        self.hibernation.since.get_or_insert(now);
+        self.hibernation.offer = None;
+        self.node.shrink();
+        self.proposals.shrink();
+        self.reads.shrink();
     }
 
     /// Ends hibernation at tick `now`, and voids offers. Returns whether it hibernated.
@@ -397,8 +419,8 @@ impl<L> Peer<L> {
         let (mut entries, time) = (0, self.clock.read(now));
         while let Some(first) = self.proposals.gathered.front() {
             let version = first.epoch.version;
-            let mut envelope = Envelope { epoch: first.epoch, time, commands: Vec::new() };
-            let mut proposed: Vec<(Tag, Option<L>)> = Vec::new();
+            let mut envelope = Envelope { epoch: first.epoch, time, commands: Few::new() };
+            let mut proposed: Few<(Tag, Option<L>)> = Few::new();
             let mut bytes = 0;
             let limit = GROUP_BYTES_MAX.min(config.entry_bytes_max);
             while let Some(next) = self.proposals.gathered.pop_front_if(|next| {

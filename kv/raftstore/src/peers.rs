@@ -2,14 +2,14 @@
 
 use std::collections::{BTreeSet, HashMap};
 
-use foldhash::fast::FixedState;
 use proto::peer::RegionId;
 
+use crate::collections::ByRegion;
 use crate::peer::Peer;
 use crate::sharding::shard_of;
 
-/// The peers of one shard. Nothing may depend on their order.
-pub(crate) type ShardPeers<L> = HashMap<RegionId, Box<Peer<L>>, FixedState>;
+/// The peers of one shard.
+pub(crate) type ShardPeers<L> = ByRegion<Box<Peer<L>>>;
 
 /// The peers of a store, by region.
 #[derive(Debug)]

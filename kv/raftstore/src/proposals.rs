@@ -10,6 +10,8 @@ use mark::mark;
 use proto::peer::{Epoch, RegionError};
 use raft::{EntryId, Index, Term};
 
+use crate::collections::Few;
+
 /// Tag of a command, and its deadline in ticks of the store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Tag {
@@ -32,7 +34,7 @@ pub(crate) struct QueuedCommand<L> {
 struct ProposedEntry<L> {
     id: EntryId,
     /// Tags of the commands in order; `None` if answered.
-    tags: Vec<Option<Tag>>,
+    tags: Few<Option<Tag>>,
     /// Local parts of the commands in order; empty once handed to the applier.
     locals: Vec<Option<L>>,
 }
@@ -62,6 +64,12 @@ impl<L> Proposals<L> {
         self.len
     }
 
+    /// Frees the unused memory of its queues.
+    pub(crate) fn shrink(&mut self) {
+        self.gathered.shrink_to_fit();
+        self.proposed.shrink_to_fit();
+    }
+
     pub(crate) fn gather(&mut self, gathered: QueuedCommand<L>) {
         self.len += 1;
         self.gathered.push_back(gathered);
@@ -80,7 +88,7 @@ impl<L> Proposals<L> {
     }
 
     /// Records an entry that was proposed with queued commands.
-    pub(crate) fn proposed(&mut self, id: EntryId, commands: Vec<(Tag, Option<L>)>) {
+    pub(crate) fn proposed(&mut self, id: EntryId, commands: Few<(Tag, Option<L>)>) {
         let (tags, locals) = commands.into_iter().map(|(tag, local)| (Some(tag), local)).unzip();
         self.proposed.push_back(ProposedEntry { id, tags, locals });
     }
@@ -109,7 +117,7 @@ impl<L> Proposals<L> {
     pub(crate) fn applied<R>(
         &mut self,
         id: EntryId,
-        outcomes: Vec<Result<R, RegionError>>,
+        outcomes: Few<Result<R, RegionError>>,
         answer: &mut impl FnMut(u64, Result<R, RegionError>),
     ) {
         // stage 2b

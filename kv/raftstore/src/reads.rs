@@ -39,6 +39,12 @@ impl Reads {
         self.len
     }
 
+    /// Frees the unused memory of its lists.
+    pub(crate) fn shrink(&mut self) {
+        self.gathered.shrink_to_fit();
+        self.confirmed.shrink_to_fit();
+    }
+
     pub(crate) fn gather(&mut self, read: ReadRequest) {
         self.len += 1;
         self.gathered.push(read);

@@ -172,6 +172,7 @@ impl<M: StateMachine> Shard<'_, M> {
             && let Some(region) = self.dirty.pop_first()
         {
             if let Some(peer) = peers.get_mut(&region) {
+                peer.prefetch();
                 self.collect(peer);
             }
         }

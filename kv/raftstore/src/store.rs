@@ -172,6 +172,8 @@ pub struct Store<M: StateMachine> {
     /// `None` with a single shard.
     sharding: Option<Sharding>,
     pub(crate) next_token: u64,
+    /// Regions whose logs may be truncated after the next flush of the engine.
+    compacting: BTreeSet<RegionId>,
     /// Whether a flush of the engine is in flight.
     is_flushing: bool,
     metrics: Metrics,
@@ -224,6 +226,7 @@ impl<M: StateMachine> Store<M> {
             shards: vec![ShardState::new(0)],
             sharding: None,
             next_token: 0,
+            compacting: BTreeSet::new(),
             is_flushing: false,
             metrics: Metrics::default(),
         }

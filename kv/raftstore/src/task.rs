@@ -7,7 +7,9 @@ use engine::{Batch, Cf, Write};
 use proto::peer::{Region, RegionError, RegionId};
 use raft::confchange::Change;
 use raft::{Entries, Entry, EntryId, Index, Payload};
+use smallvec::SmallVec;
 
+use crate::collections::Few;
 use crate::consistency::CompareEntry;
 use crate::format::{AppliedState, MergeState, RegionState, SnapshotMeta};
 use crate::machine::StateMachine;
@@ -115,11 +117,11 @@ pub struct Applied<R> {
     /// Time of the last command of the region.
     pub(crate) time: u64,
     /// Results of the commands of each entry; entries without commands are not here.
-    pub(crate) outcomes: Vec<(EntryId, Vec<CommandResult<R>>)>,
+    pub(crate) outcomes: Few<(EntryId, Few<CommandResult<R>>)>,
     /// Entries that change the region, with their results.
     pub(crate) changes: Vec<Changed>,
     pub(crate) written: Written,
-    pub(crate) key_hashes: Vec<u32>,
+    pub(crate) key_hashes: SmallVec<[u32; 4]>,
 }
 
 /// Hashes a key of the engine, as [`Applied::key_hashes`] does.
@@ -173,6 +175,12 @@ impl std::ops::AddAssign for Written {
 }
 
 impl<R> Applied<R> {
+    /// The result for a region that stays at the entry `last`.
+    pub(crate) fn nothing(region: RegionId, last: EntryId) -> Applied<R> {
+        let (outcomes, changes, written) = (Few::new(), Vec::new(), Written::default());
+        Applied { region, last, time: 0, outcomes, changes, written, key_hashes: SmallVec::new() }
+    }
+
     /// Returns the writes of the entries.
     #[must_use]
     pub fn written(&self) -> Written {

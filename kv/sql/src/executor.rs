@@ -39,7 +39,7 @@ mod turning;
 mod window;
 mod write;
 
-use std::collections::{HashMap, HashSet, VecDeque};
+use std::collections::VecDeque;
 use std::rc::Rc;
 
 pub(crate) use expr::Evaluator;
@@ -52,6 +52,7 @@ use crate::function::aggregate::Partial;
 use crate::mode::SqlMode;
 use crate::plan::{Expr, Plan, Scan, Slot, SortKey, lookups_in};
 use crate::store::{Interrupt, NamedLocks, Store, Txn};
+use foldhash::{HashMap, HashMapExt, HashSet, HashSetExt};
 pub(crate) use foreign_keys::{is_new_reference, orphan, parent_key};
 use memory::Reservation;
 

@@ -5,7 +5,7 @@ use std::marker::PhantomData;
 use crate::entry::WalEntry;
 use crate::error::{Error, Result};
 use crate::id::GroupId;
-use crate::record::{Item, Run, RunKind, Stored};
+use crate::record::{Item, Run, RunKind, Short, Stored};
 
 /// Operations on any number of groups, written atomically and in order.
 #[derive(Clone, Debug)]
@@ -82,7 +82,17 @@ impl<E: WalEntry> LogBatch<E> {
 
     /// Sets a key of a group, such as its hard state.
     pub fn put(&mut self, group: GroupId, key: impl Into<Vec<u8>>, value: impl Into<Vec<u8>>) {
-        self.push(Item::Put { group, key: key.into(), value: value.into() });
+        let (key, value) = (Short::from_vec(key.into()), Short::from_vec(value.into()));
+        self.push(Item::Put { group, key, value });
+    }
+
+    /// Like [`LogBatch::put`], but copies the key and the value. If they are short, that takes no allocation.
+    pub fn put_slices(&mut self, group: GroupId, key: &[u8], value: &[u8]) {
+        self.push(Item::Put {
+            group,
+            key: Short::from_slice(key),
+            value: Short::from_slice(value),
+        });
     }
 
     /// Removes a key of a group.
@@ -181,8 +191,7 @@ impl Ops {
                 run.push(term, stored);
             }
             _ => {
-                let mut run =
-                    Run { kind, group, first: index, terms: Vec::new(), entries: Vec::new() };
+                let mut run = Run::new(kind, group, index);
                 run.push(term, stored);
                 self.items.push(Item::Run(run));
             }

@@ -185,13 +185,7 @@ mod tests {
     use crate::record::{Note, Run, RunKind, Start, Stored};
 
     fn every_item() -> Vec<Item> {
-        let mut run = Run {
-            kind: RunKind::Append,
-            group: GroupId(7),
-            first: 100,
-            terms: vec![],
-            entries: vec![],
-        };
+        let mut run = Run::new(RunKind::Append, GroupId(7), 100);
         run.push(3, Stored { len: 10, crc: 5, lz4: false });
         run.push(3, Stored { len: 20, crc: 6, lz4: true });
         run.push(4, Stored { len: 0, crc: 7, lz4: false });
@@ -199,7 +193,7 @@ mod tests {
             Item::Run(run.clone()),
             Item::Run(Run { kind: RunKind::Rewrite, ..run.clone() }),
             Item::Run(Run { kind: RunKind::Faulty, ..run }),
-            Item::Put { group: GroupId(1), key: b"k".to_vec(), value: vec![9; 300] },
+            Item::Put { group: GroupId(1), key: b"k"[..].into(), value: vec![9; 300].into() },
             Item::Delete { group: GroupId(u64::MAX), key: vec![] },
             Item::Compact { group: GroupId(1), to: u64::MAX },
             Item::Clean { group: GroupId(2) },

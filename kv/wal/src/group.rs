@@ -72,6 +72,15 @@ impl KeyValue {
         KeyValue { both: [key, value].concat().into(), key_len, seq }
     }
 
+    /// Replaces the value, in its place if the length stays.
+    fn set(&mut self, value: &[u8], seq: u32) {
+        match &mut self.both[self.key_len as usize..] {
+            old if old.len() == value.len() => old.copy_from_slice(value),
+            _ => *self = KeyValue::new(self.key(), value, seq),
+        }
+        self.seq = seq;
+    }
+
     pub(crate) fn key(&self) -> &[u8] {
         &self.both[..self.key_len as usize]
     }
@@ -345,19 +354,20 @@ impl Group {
     /// Sets a key, written in segment `seq`. `keys` stays sorted, with each key once
     /// (`insert_key`).
     ///
-    /// Add the new `KeyValue` to `usage`, and subtract the one that it replaces from its own
-    /// segment.
+    /// `KeyValue::set` changes a key that exists. Add the new `KeyValue` to `usage`, and subtract
+    /// the one that it replaces from its own segment.
     pub(crate) fn put(&mut self, key: &[u8], value: &[u8], seq: u32, usage: &mut Usage) {
         // stage 1d
-        let new = KeyValue::new(key, value, seq);
-        usage.add(seq, new.bytes());
-        match self.keys.binary_search_by(|kv| kv.key().cmp(key)) {
+        let found = self.keys.binary_search_by(|kv| kv.key().cmp(key));
+        match found {
             Ok(at) => {
-                let old = std::mem::replace(&mut self.keys[at], new);
+                let old = &mut self.keys[at];
                 usage.sub(old.seq, old.bytes());
+                old.set(value, seq);
             }
-            Err(at) => self.insert_key(at, new),
+            Err(at) => self.insert_key(at, KeyValue::new(key, value, seq)),
         }
+        usage.add(seq, self.keys[found.unwrap_or_else(|at| at)].bytes());
     }
 
     /// Removes a key, if it is there, and subtracts its bytes from its segment in `usage`.

@@ -1,7 +1,9 @@
 //! All groups in memory. Applying the items of each block in order makes the index, while
 //! writing and while replaying alike: the index is a function of the blocks.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeSet, HashMap};
+
+use foldhash::fast::FixedState;
 
 use crate::error::{Error, Result};
 use crate::group::{Group, Slot};
@@ -10,10 +12,14 @@ use crate::notes::{Damaged, Notes};
 use crate::record::{Item, Note, Run, RunKind};
 use crate::usage::Usage;
 
+type ByGroup<T> = HashMap<GroupId, T, FixedState>;
+
 /// All groups and their segment usage.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Index {
-    groups: BTreeMap<GroupId, Group>,
+    groups: ByGroup<Group>,
+    /// The keys of `groups`, in order.
+    ids: BTreeSet<GroupId>,
     usage: Usage,
     notes: Notes,
 }
@@ -21,7 +27,7 @@ pub(crate) struct Index {
 /// The bounds that groups will have once the batches that were checked are applied.
 #[derive(Debug, Default)]
 pub(crate) struct Bounds {
-    changed: BTreeMap<GroupId, Option<(u64, u64)>>,
+    changed: ByGroup<Option<(u64, u64)>>,
 }
 
 impl Index {
@@ -30,7 +36,16 @@ impl Index {
     }
 
     pub(crate) fn groups(&self) -> impl Iterator<Item = (GroupId, &Group)> + '_ {
-        self.groups.iter().map(|(id, group)| (*id, group))
+        self.groups_from(GroupId(0))
+    }
+
+    /// Returns the groups from an id on, in order.
+    pub(crate) fn groups_from(&self, first: GroupId) -> impl Iterator<Item = (GroupId, &Group)> {
+        self.ids.range(first..).map(|id| (*id, &self.groups[id]))
+    }
+
+    pub(crate) fn group_count(&self) -> usize {
+        self.ids.len()
     }
 
     pub(crate) fn usage(&self) -> &Usage {
@@ -39,7 +54,7 @@ impl Index {
 
     /// Checks that the appends of a batch fit, after those that were checked before it.
     pub(crate) fn check(&self, items: &[Item], bounds: &mut Bounds) -> Result<()> {
-        let mut new = BTreeMap::new();
+        let mut new = ByGroup::with_capacity_and_hasher(items.len(), FixedState::default());
         for item in items {
             let current = |group: &GroupId| match new.get(group).or(bounds.changed.get(group)) {
                 Some(bounds) => *bounds,
@@ -61,16 +76,17 @@ impl Index {
                 _ => {}
             }
         }
-        bounds.changed.append(&mut new);
+        match bounds.changed.is_empty() {
+            true => bounds.changed = new,
+            false => bounds.changed.extend(new),
+        }
         Ok(())
     }
 
     /// Checks that rewritten entries have the same terms as those they replace.
     fn check_terms(&self, run: &Run) -> Result<()> {
-        let Some(group) = self.groups.get(&run.group).filter(|_| run.kind != RunKind::Append)
-        else {
-            return Ok(());
-        };
+        let rewritten = (run.kind != RunKind::Append).then(|| self.groups.get(&run.group));
+        let Some(group) = rewritten.flatten() else { return Ok(()) };
         for (index, term, ..) in run.placed(0) {
             if group.term(index).is_some_and(|known| known != term) {
                 let group = run.group;
@@ -86,15 +102,16 @@ impl Index {
         for item in items {
             match item {
                 Item::Run(run) => {
-                    let group = self.groups.entry(run.group).or_default();
-                    apply_run(group, run, seq, offset, &mut self.usage);
+                    let (group, usage) = self.group_or_new(run.group);
+                    apply_run(group, run, seq, offset, usage);
                     if run.kind == RunKind::Faulty {
                         self.apply_lost(run);
                     }
                     offset += run.payload_len();
                 }
                 Item::Put { group, key, value } => {
-                    self.groups.entry(*group).or_default().put(key, value, seq, &mut self.usage);
+                    let (group, usage) = self.group_or_new(*group);
+                    group.put(key, value, seq, usage);
                 }
                 Item::Delete { group, key } => {
                     self.change(*group, |group, usage| group.delete(key, usage));
@@ -107,6 +124,14 @@ impl Index {
                 Item::Start(_) | Item::PurgedTo { .. } | Item::GaveUp { .. } => {}
             }
         }
+    }
+
+    fn group_or_new(&mut self, id: GroupId) -> (&mut Group, &mut Usage) {
+        let group = self.groups.entry(id).or_insert_with(|| {
+            self.ids.insert(id);
+            Group::default()
+        });
+        (group, &mut self.usage)
     }
 
     /// Notes entries whose bytes are gone, as `purge` leaves them.
@@ -176,13 +201,18 @@ impl Index {
             change(group, &mut self.usage);
             if group.is_empty() {
                 self.groups.remove(&id);
+                self.ids.remove(&id);
+                if self.groups.len() < self.groups.capacity() / 4 {
+                    self.groups.shrink_to_fit();
+                }
             }
         }
     }
 
     /// Ends replay: see [`Group::settle`]. Missing entries are recorded as damaged.
     pub(crate) fn settle(&mut self) {
-        for (id, group) in &mut self.groups {
+        for id in &self.ids {
+            let group = self.groups.get_mut(id).expect("each id has a group");
             for index in group.settle(&mut self.usage) {
                 if let Some((_, term, slot)) = group.places(index..index + 1).next() {
                     // No note is needed: every recovery finds the hole again.
@@ -194,7 +224,7 @@ impl Index {
 
     /// Returns the approximate memory usage in bytes.
     pub(crate) fn memory(&self) -> usize {
-        self.groups.values().map(|group| group.memory() + size_of::<GroupId>()).sum()
+        self.groups.values().map(|group| group.memory() + 2 * size_of::<GroupId>()).sum()
     }
 }
 

@@ -5,6 +5,8 @@
 //! more in the mirror of a later block (see [`crate::mirror`]), so that one bad sector never takes
 //! both what was written and the knowledge of what it was.
 
+use smallvec::SmallVec;
+
 use crate::codec::{Reader, put_bytes, put_varint};
 use crate::id::{GroupId, Lsn};
 
@@ -46,9 +48,9 @@ pub(crate) struct Run {
     /// The index of the first one.
     pub(crate) first: u64,
     /// The counts add up to the length of `entries`.
-    pub(crate) terms: Vec<TermCount>,
+    pub(crate) terms: SmallVec<[TermCount; 1]>,
     /// At least one, in the order of the payload.
-    pub(crate) entries: Vec<Stored>,
+    pub(crate) entries: SmallVec<[Stored; 1]>,
 }
 
 /// The first item of a segment.
@@ -77,13 +79,16 @@ pub(crate) struct Note {
     pub(crate) durable: bool,
 }
 
+/// A key or a value of a group. A hard state of raft takes no allocation.
+pub(crate) type Short = SmallVec<[u8; 24]>;
+
 /// One operation in a block.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Item {
     /// Entries.
     Run(Run),
     /// Sets a key of a group.
-    Put { group: GroupId, key: Vec<u8>, value: Vec<u8> },
+    Put { group: GroupId, key: Short, value: Short },
     /// Removes a key of a group.
     Delete { group: GroupId, key: Vec<u8> },
     /// Removes the entries below an index.
@@ -131,6 +136,11 @@ pub(crate) fn entry_crc(uid: u64, group: GroupId, index: u64, stored: &[u8]) -> 
 }
 
 impl Run {
+    /// Begins a run, which needs an entry before it is valid.
+    pub(crate) fn new(kind: RunKind, group: GroupId, first: u64) -> Run {
+        Run { kind, group, first, terms: SmallVec::new(), entries: SmallVec::new() }
+    }
+
     /// Appends one entry.
     pub(crate) fn push(&mut self, term: u64, stored: Stored) {
         match self.terms.last_mut() {
@@ -249,8 +259,8 @@ impl Item {
         Some(match kind {
             PUT => Item::Put {
                 group: GroupId(reader.varint()?),
-                key: reader.bytes()?.to_vec(),
-                value: reader.bytes()?.to_vec(),
+                key: Short::from_slice(reader.bytes()?),
+                value: Short::from_slice(reader.bytes()?),
             },
             DELETE => {
                 Item::Delete { group: GroupId(reader.varint()?), key: reader.bytes()?.to_vec() }
@@ -309,7 +319,7 @@ fn decode_run(kind: RunKind, reader: &mut Reader<'_>) -> Option<Run> {
     let group = GroupId(reader.varint()?);
     let first = reader.varint()?;
     let mut total = 0_u64;
-    let mut terms = Vec::new();
+    let mut terms = SmallVec::new();
     for _ in 0..reader.count(2)? {
         let run = TermCount { term: reader.varint()?, count: reader.varint()? };
         total = total.checked_add(run.count)?;
@@ -321,7 +331,7 @@ fn decode_run(kind: RunKind, reader: &mut Reader<'_>) -> Option<Run> {
     first.checked_add(total)?;
     // Each entry takes at least five bytes, so the input's size bounds the allocation.
     let entries_max = (reader.len() / 5).min(usize::try_from(total).ok()?);
-    let mut entries = Vec::with_capacity(entries_max);
+    let mut entries = SmallVec::with_capacity(entries_max);
     for _ in 0..total {
         // Ends at the first entry that is not there, whatever the counts claim.
         let len = reader.varint()?;

@@ -104,7 +104,7 @@ pub fn replay<E: WalEntry>(
 fn small<E>(item: &Item) -> Option<Replayed<E>> {
     Some(match item {
         Item::Put { group, key, value } => {
-            Replayed::Put { group: *group, key: key.clone(), value: value.clone() }
+            Replayed::Put { group: *group, key: key.to_vec(), value: value.to_vec() }
         }
         Item::Delete { group, key } => Replayed::Delete { group: *group, key: key.clone() },
         Item::Compact { group, to } => Replayed::Compact { group: *group, to: *to },

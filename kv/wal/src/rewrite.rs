@@ -82,7 +82,7 @@ impl Appender {
         ops.items.append(&mut notes);
         for (key, value) in keys {
             bytes += (key.len() + value.len()) as u64;
-            ops.items.push(Item::Put { group: id, key, value });
+            ops.items.push(Item::Put { group: id, key: key.into(), value: value.into() });
         }
         self.commit(vec![ops], Durability::Deferred)?;
         count(&self.store.counters.rewritten_bytes, bytes);

@@ -60,12 +60,11 @@ impl<E> WalReader<E> {
         let affordable = (bytes_max - scrub.cost()).div_ceil(READ_BYTES_MIN);
         let places = {
             let state = self.store.state.read();
-            let entries =
-                state.index.groups().filter(|(id, _)| *id >= from.group).flat_map(|(id, group)| {
-                    let first = if id == from.group { from.index } else { 0 };
-                    let places = group.places(first..u64::MAX);
-                    places.map(move |(index, term, slot)| (id, index, term, slot))
-                });
+            let entries = state.index.groups_from(from.group).flat_map(|(id, group)| {
+                let first = if id == from.group { from.index } else { 0 };
+                let places = group.places(first..u64::MAX);
+                places.map(move |(index, term, slot)| (id, index, term, slot))
+            });
             entries
                 .take(LOOKUP.min(affordable) as usize)
                 .map(|place| (place, state.segments[&place.3.seq].file.clone()))

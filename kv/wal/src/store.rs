@@ -94,7 +94,7 @@ impl Store {
     pub(crate) fn metrics(&self) -> Metrics {
         let state = self.state.read();
         let mut metrics = self.counters.copy();
-        metrics.groups = state.index.groups().count() as u64;
+        metrics.groups = state.index.group_count() as u64;
         metrics.segments = state.segments.len() as u64;
         metrics.log_bytes = state.segments.values().map(|segment| segment.bytes).sum();
         metrics.live_bytes = state.segments.keys().map(|seq| state.index.usage().of(*seq)).sum();

@@ -75,7 +75,7 @@ pub(super) fn candidates(
     let weight = |region: &RegionId| cluster.regions.get(*region).map(Known::weight);
     let mut regions: Vec<RegionId> = load.pending.iter().take(PENDING_MAX).copied().collect();
     for mut others in [turns.followers(source, load), turns.leaders(source, load)] {
-        others.sort_by_key(|region| Reverse(weight(region)));
+        others.sort_by_cached_key(|region| Reverse(weight(region)));
         regions.append(&mut others);
     }
     regions

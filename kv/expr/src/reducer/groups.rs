@@ -1,6 +1,6 @@
 //! Partial aggregates of the rows of a piece: [`Groups`].
 
-use std::collections::HashMap;
+use foldhash::{HashMap, HashMapExt};
 
 use super::Numbered;
 use super::inputs::{Inputs, Undecided};

@@ -3,19 +3,24 @@
 //! It learns of regions from the peers on this store and from the answers of other stores. It may be
 //! stale: a store that does not lead a region refuses the request, and the refusal updates the entry.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
 use std::ops::Bound;
 
 use bytes::Bytes;
 use engine::{Direction, Range};
+use foldhash::fast::FixedState;
 use proto::peer::{Peer, Region, RegionId, StoreId};
+use smallvec::SmallVec;
+
+/// The first key of a region. A search compares short ones without leaving the node of the tree.
+type Start = SmallVec<[u8; 24]>;
 
 /// The known regions of a cluster.
 #[derive(Debug, Default)]
 pub(crate) struct Directory {
-    regions: BTreeMap<RegionId, Box<Known>>,
+    regions: HashMap<RegionId, Box<Known>, FixedState>,
     /// The regions by their first keys; no two overlap.
-    by_start: BTreeMap<Bytes, RegionId>,
+    by_start: BTreeMap<Start, RegionId>,
     /// Number of times that a region was learned or forgotten.
     changes: u64,
 }
@@ -56,14 +61,16 @@ impl Directory {
 
     /// Returns the regions that begin after a key, in order.
     pub(crate) fn behind(&self, key: &Bytes) -> impl Iterator<Item = &Region> {
-        let later = self.by_start.range::<Bytes, _>((Bound::Excluded(key), Bound::Unbounded));
+        let later = self.by_start.range::<[u8], _>((Bound::Excluded(&key[..]), Bound::Unbounded));
         later.filter_map(|(_, id)| self.region(*id))
     }
 
     /// Returns the first key of each range that no known region has.
     pub(crate) fn gaps(&self) -> impl Iterator<Item = Bytes> {
         let ends = self.regions().map(|region| &region.end).filter(|end| !end.is_empty()).cloned();
-        std::iter::once(Bytes::new()).chain(ends).filter(|key| !self.by_start.contains_key(key))
+        std::iter::once(Bytes::new())
+            .chain(ends)
+            .filter(|key| !self.by_start.contains_key(&key[..]))
     }
 
     /// Returns the key to look up for a scan whose first region is unknown. Backward, that region has no key that is
@@ -120,8 +127,9 @@ impl Directory {
 
     /// Returns the region that contains the keys just before a bound.
     fn region_before(&self, end: Option<&Bytes>) -> Option<&Region> {
-        let keys = (Bound::Unbounded, end.map_or(Bound::Unbounded, Bound::Excluded));
-        let (_, id) = self.by_start.range::<Bytes, _>(keys).next_back()?;
+        let keys =
+            (Bound::Unbounded, end.map_or(Bound::Unbounded, |end| Bound::Excluded(&end[..])));
+        let (_, id) = self.by_start.range::<[u8], _>(keys).next_back()?;
         let region = self.region(*id)?;
         let reaches = region.end.is_empty() || end.is_some_and(|end| *end <= region.end);
         reaches.then_some(region)
@@ -149,7 +157,7 @@ impl Directory {
         overlapping.into_iter().for_each(|id| self.forget(id));
         let leader = self.leader(region.id).and_then(|peer| region.peer(peer.id));
         self.forget(region.id);
-        self.by_start.insert(region.start.clone(), region.id);
+        self.by_start.insert(Start::from_slice(&region.start), region.id);
         self.regions.insert(region.id, Box::new(Known { region, leader }));
         true
     }
@@ -159,9 +167,9 @@ impl Directory {
         let first = self.region_of(&region.start).map(|it| it.id);
         let end = match region.end.is_empty() {
             true => Bound::Unbounded,
-            false => Bound::Excluded(&region.end),
+            false => Bound::Excluded(&region.end[..]),
         };
-        let later = self.by_start.range::<Bytes, _>((Bound::Excluded(&region.start), end));
+        let later = self.by_start.range::<[u8], _>((Bound::Excluded(&region.start[..]), end));
         first.into_iter().chain(later.map(|(_, id)| *id)).collect()
     }
 
@@ -169,7 +177,7 @@ impl Directory {
     pub(crate) fn forget(&mut self, id: RegionId) {
         self.changes += 1;
         if let Some(known) = self.regions.remove(&id) {
-            self.by_start.remove(&known.region.start);
+            self.by_start.remove(&known.region.start[..]);
         }
     }
 

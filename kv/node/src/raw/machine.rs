@@ -27,7 +27,7 @@ use super::format::{
 use super::hold::steps::count_held;
 use super::read::Source;
 use super::receipts::Receipts;
-use super::span::span_of;
+use super::span::key_outside;
 use super::sweep::{expiring, is_stale};
 use super::ticket::{NoReceipt, Ticket};
 use super::write::{GROUP_BYTES, Writer};
@@ -178,7 +178,7 @@ fn execute(
     chunk: &Chunk,
 ) -> engine::Result<Result<Vec<Response>, RegionError>> {
     let writes = chunk.commands.iter().filter(|it| !it.is_read());
-    if let Some(key) = span_of(writes, region).outside(region) {
+    if let Some(key) = key_outside(writes, region) {
         return Ok(Err(RegionError::KeyNotInRegion { key, region: Box::new(region.clone()) }));
     }
     // It is executed again when the hold has ended.

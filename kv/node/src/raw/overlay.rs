@@ -3,7 +3,7 @@
 mod hidden;
 mod removed;
 
-use std::cell::{OnceCell, Ref, RefCell};
+use std::cell::{LazyCell, OnceCell, Ref, RefCell};
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -28,7 +28,7 @@ pub(crate) struct Overlay<'a> {
     /// One view serves the whole group: nobody else writes its keys meanwhile.
     view: OnceCell<Arc<dyn View>>,
     pub(crate) batch: Batch,
-    index: RefCell<Arc<Index>>,
+    index: LazyCell<RefCell<Arc<Index>>>,
 }
 
 /// The writes of the batch, by key.
@@ -49,7 +49,7 @@ struct Index {
 impl<'a> Overlay<'a> {
     /// Creates an overlay without writes.
     pub(crate) fn new(engine: &'a dyn Engine) -> Overlay<'a> {
-        Overlay { engine, view: OnceCell::new(), batch: Batch::new(), index: RefCell::default() }
+        Overlay { engine, view: OnceCell::new(), batch: Batch::new(), index: LazyCell::default() }
     }
 }
 

@@ -4,6 +4,7 @@ use std::ops::Bound;
 
 use bytes::Bytes;
 use engine::Cf;
+use proto::keys::lookup_key;
 use proto::peer::Region;
 use proto::txn::{self, Target};
 use raftstore::KeySpan;
@@ -34,6 +35,20 @@ pub(crate) fn span_of<'a>(
     });
     let spans = named.into_iter().chain(commands.filter_map(span_apart));
     spans.reduce(joined).unwrap_or_else(|| KeySpan::none_in(region))
+}
+
+/// Returns a key that commands touch, and that is not in a region.
+pub(crate) fn key_outside<'a>(
+    commands: impl Iterator<Item = &'a Command> + Clone,
+    region: &Region,
+) -> Option<Bytes> {
+    // Nearly always there is none, which takes no copy of a key to find out.
+    let is_inside = |command: &Command| {
+        let mut is_inside = span_apart(command).is_none_or(|span| span.outside(region).is_none());
+        for_keys(command, &mut |_, key| is_inside &= region.contains(&lookup_key([key])));
+        is_inside
+    };
+    if commands.clone().all(is_inside) { None } else { span_of(commands, region).outside(region) }
 }
 
 impl Command {

@@ -1,4 +1,4 @@
-//! Allocator that knows how much memory a thread holds.
+//! Allocator that knows how much memory a thread holds, and how often it has asked for some.
 
 use std::alloc::{GlobalAlloc, Layout, System};
 use std::cell::Cell;
@@ -8,11 +8,13 @@ struct Counting;
 
 thread_local! {
     static HELD: Cell<isize> = const { Cell::new(0) };
+    static ALLOCATIONS: Cell<u64> = const { Cell::new(0) };
 }
 
 fn count(bytes: isize) {
     // A thread that ends has no such variable any more.
     let _ = HELD.try_with(|held| held.set(held.get() + bytes));
+    let _ = ALLOCATIONS.try_with(|count| count.set(count.get() + u64::from(bytes > 0)));
 }
 
 // SAFETY: every call goes to the allocator of the system as it came.
@@ -44,4 +46,11 @@ pub(crate) fn bytes_of<T>(value: T) -> usize {
     let before = HELD.get();
     drop(value);
     usize::try_from(before - HELD.get()).unwrap()
+}
+
+/// Returns how often some work allocates, or enlarges an allocation.
+pub(crate) fn allocations_of(work: impl FnOnce()) -> u64 {
+    let before = ALLOCATIONS.get();
+    work();
+    ALLOCATIONS.get() - before
 }

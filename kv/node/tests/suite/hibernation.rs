@@ -6,6 +6,7 @@ use proto::admin;
 use proto::outcome::Outcome;
 use proto::peer::{RegionId, StoreId};
 use raft::ReadMode;
+use raftstore::{KeySpan, Proposal};
 use tinykv_node::{Chunk, Expiry, Op, Read, Report, RequestError, Response, Scan, Write};
 
 use crate::cluster::{CHECK_TICKS, Cluster, DEADLINE_TICKS, HIBERNATE_TICKS, STORES, key};
@@ -290,4 +291,35 @@ fn a_store_that_is_cut_off_does_not_serve_after_it_wakes() {
     cluster.ticks(u64::from(DEADLINE_TICKS) + 5);
     assert!(matches!(cluster.answers[&call], Err(RequestError::Undetermined(_))));
     assert!(!cluster.raft(leader).is_leader(RegionId(1)), "it steps down without a majority");
+}
+
+#[test]
+fn a_region_gives_back_the_memory_of_a_burst_of_writes() {
+    let bytes_after = |burst: u64| {
+        let mut cluster = Cluster::open(1, ReadMode::Quorum, None);
+        cluster.link(&STORES);
+        cluster.until("it is led", |it| {
+            STORES.iter().any(|store| it.raft(*store).is_leader(RegionId(1)))
+        });
+        let leader = cluster.leader(1);
+        for tag in 0..burst {
+            let region = cluster.raft(leader).region(RegionId(1)).unwrap();
+            let (epoch, keys) = (region.epoch, KeySpan::none_in(region));
+            let (command, local) = (Bytes::new(), None);
+            let proposal = Proposal {
+                tag: u64::MAX - tag,
+                region: RegionId(1),
+                epoch,
+                keys,
+                command,
+                local,
+                deadline_ticks: 100,
+            };
+            cluster.raft_mut(leader).propose(proposal);
+        }
+        cluster.until("it hibernates", |it| it.hibernating_on(leader) == 1);
+        cluster.end(leader, heap::bytes_of)
+    };
+    let (few, many) = (bytes_after(10), bytes_after(1000));
+    assert!(many < few + 10_000, "{many} bytes after a burst, and {few} without");
 }

@@ -7,6 +7,7 @@ use raftstore::{NewRegion, PeerChange, Split};
 use tinykv_node::{Report, Request};
 
 use crate::cluster::{CHECK_TICKS, Cluster, DEADLINE_TICKS, STORES, WAL_CACHE_BYTES, key};
+use crate::heap;
 use crate::hibernation::{found, get, put};
 
 const REGIONS: u64 = 6;
@@ -57,6 +58,27 @@ fn followers_apply_a_run_of_writes_together() {
     cluster.ticks(2);
     assert!(batches(&cluster) - before <= 2);
     assert_eq!(applied(&cluster, 2), [applied(&cluster, 2)[leader as usize - 1]; 3]);
+}
+
+#[test]
+fn a_write_that_is_alone_in_its_region_takes_few_allocations() {
+    let regions = 200;
+    let mut cluster = Cluster::open(regions, ReadMode::Quorum, None);
+    cluster.link(&STORES);
+    cluster.ask(1, put(1, "old"));
+    cluster.ticks(60);
+    let puts: Vec<_> = (1..=regions).map(|it| (it, cluster.leader(it), put(it, "new"))).collect();
+    cluster.answers.clear();
+    let allocations = heap::allocations_of(|| {
+        for (call, leader, put) in puts {
+            cluster.node(leader).request(Request::new(put.into(), DEADLINE_TICKS, call));
+        }
+        cluster.settle();
+        cluster.ticks(4);
+    });
+    assert_eq!(cluster.answers.values().flatten().count() as u64, regions);
+    assert_eq!(STORES.map(|store| cluster.hibernating_on(store)), [regions; 3]);
+    assert!(allocations <= 75 * regions, "{} for each, on all stores", allocations / regions);
 }
 
 #[test]

@@ -7,6 +7,7 @@ use proto::peer::RegionError;
 use raft::EntryId;
 
 use super::{AppliedRegion, Applier, put_region};
+use crate::collections::Few;
 use crate::envelope::Envelope;
 use crate::error::Result;
 use crate::format::AppliedState;
@@ -21,12 +22,12 @@ pub(super) type Locals<L> = Vec<(EntryId, Vec<Option<L>>)>;
 pub(super) struct CommandRun<L> {
     commands: Vec<Timed<L>>,
     /// State after each entry.
-    entries: Vec<(AppliedState, Kind)>,
+    entries: Few<(AppliedState, Kind)>,
 }
 
 impl<L> Default for CommandRun<L> {
     fn default() -> CommandRun<L> {
-        CommandRun { commands: Vec::new(), entries: Vec::new() }
+        CommandRun { commands: Vec::new(), entries: Few::new() }
     }
 }
 
@@ -123,7 +124,7 @@ impl<M: StateMachine> Applier<M> {
         let (mut responses, mut rest) = (responses.into_iter(), rest.into_iter());
         let mut unexecuted = Vec::new();
         for (applied, kind) in entries {
-            let outcome: Vec<CommandResult<M::Response>> = match kind {
+            let outcome: Few<CommandResult<M::Response>> = match kind {
                 Kind::Run(count) if responses.len() < count || !unexecuted.is_empty() => {
                     let locals = rest.by_ref().take(count).map(|it| it.local).collect();
                     unexecuted.push((applied.id, locals));

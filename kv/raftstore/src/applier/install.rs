@@ -36,8 +36,8 @@ impl<M: StateMachine> Applier<M> {
         if self.engine.get(Cf::Raft, &format::region_key(region.id, b'm'))?.is_some() {
             return Ok(false);
         }
-        let mut others = self.regions.values().map(|it| &it.state.region);
-        match others.find(|it| it.id != region.id && it.overlaps(region)) {
+        let others = self.regions.values().map(|it| &it.state.region);
+        match others.filter(|it| it.id != region.id && it.overlaps(region)).min_by_key(|it| it.id) {
             Some(other) => {
                 let reason = format!("its snapshot has keys of region {}", other.id);
                 Err(Error::inconsistent(region.id, &reason))

@@ -69,7 +69,7 @@ impl<M: StateMachine> Applier<M> {
             queue.into_iter().rev().for_each(|task| self.queue.push_front(task));
             self.group.batch.append(group.batch);
             self.group.bytes += group.bytes;
-            self.group.regions.append(&mut group.regions);
+            self.group.regions.extend(group.regions);
             self.group.done.append(&mut group.done);
         }
         self.machine.join(machines);

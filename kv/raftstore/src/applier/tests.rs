@@ -6,6 +6,7 @@ use raft::{EntryId, Index, Membership, Term};
 use wal::MemFs;
 
 use super::*;
+use crate::collections::Few;
 use crate::envelope::Envelope;
 use crate::machine::{Executed, Timed};
 use crate::sharding::{ShardJob, Threads};
@@ -76,7 +77,7 @@ fn create() -> Task<Keys> {
 }
 
 fn apply(index: u64, version: u64, time: u64, command: &'static str) -> Task<Keys> {
-    let commands = vec![Bytes::from_static(command.as_bytes())];
+    let commands = [Bytes::from_static(command.as_bytes())].into();
     let envelope = Envelope { epoch: Epoch { conf_ver: 1, version }, time, commands };
     let payload = Payload::Normal(envelope.encode());
     let entry = Entry { term: Term(1), index: Index(index), payload };
@@ -86,7 +87,7 @@ fn apply(index: u64, version: u64, time: u64, command: &'static str) -> Task<Key
 fn outcomes(done: Vec<Done<u64>>) -> Vec<CommandResult<u64>> {
     let outcomes = done.into_iter().flat_map(|done| match done {
         Done::Applied(applied) => applied.outcomes,
-        _ => Vec::new(),
+        _ => Few::new(),
     });
     outcomes.flat_map(|(_, outcome)| outcome).collect()
 }

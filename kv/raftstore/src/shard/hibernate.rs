@@ -17,7 +17,7 @@ impl<M: StateMachine> Shard<'_, M> {
         if peer.node.has_ready() {
             return;
         }
-        if let Some((from, term, offer)) = peer.hibernation.offered.take() {
+        if let Some((from, term, offer)) = peer.hibernation.offered.take().map(|it| *it) {
             let follows = peer.node.leader() == Some(from) && peer.node.term() == term;
             let leader = peer.region.peer(from).filter(|_| follows);
             if let Some(leader) = leader.filter(|_| peer.is_quiet(self.shared.config)) {
@@ -44,8 +44,7 @@ impl<M: StateMachine> Shard<'_, M> {
     /// Begins hibernation of a region here.
     fn hibernate(&mut self, peer: &mut Peer<M::Local>) {
         mark!("a region hibernates");
-        peer.hibernation.since.get_or_insert(self.shared.tick);
-        peer.hibernation.offer = None;
+        peer.hibernate(self.shared.tick);
         self.active.remove(&peer.region.id);
     }
 

@@ -37,6 +37,7 @@ impl<M: StateMachine> Shard<'_, M> {
 
     /// Handles an input, given the peer of its region.
     pub(crate) fn take(&mut self, peer: Option<&mut Peer<M::Local>>, input: Input<M::Response>) {
+        peer.iter().for_each(|peer| peer.prefetch());
         match (input, peer) {
             (Input::Message(message), Some(peer)) if self.is_from_member(peer, &message) => {
                 self.wake_for(peer, &message.body);

@@ -6,6 +6,7 @@ use proto::peer::{PeerBody, PeerMessage};
 use raft::{Body, Entries, Entry, HardState, Index, Message, RoleKind};
 
 use super::{Portion, Referral, Shard};
+use crate::collections::Few;
 use crate::entry::LogEntry;
 use crate::format::{self, MergeState};
 use crate::machine::StateMachine;
@@ -104,7 +105,7 @@ impl<M: StateMachine> Shard<'_, M> {
         }
         let own = peer.me.id;
         let is_awaited = is_awaited(ready);
-        let promises = ready.promises.drain(..).filter(|it| it.to != own).collect();
+        let promises = ready.promises.drain(..).filter(|it| it.to != own);
         match ready.snapshot.take() {
             Some(snapshot) => {
                 let staged = peer.staged.as_ref().map(|meta| meta.state.region.clone());
@@ -115,7 +116,7 @@ impl<M: StateMachine> Shard<'_, M> {
                     hard_state: peer.node.hard_state(),
                     entries: std::mem::take(&mut ready.entries),
                     repaired: std::mem::take(&mut ready.repaired),
-                    promises,
+                    promises: promises.collect(),
                 };
                 // since 2c: a snapshot is installed before anything after it is written
                 self.begin_install(peer, installing);
@@ -182,7 +183,7 @@ impl<M: StateMachine> Shard<'_, M> {
     /// Adds a region's hard state and entries to `self.log.batch`, in the wal group
     /// `format::group`.
     ///
-    /// The hard state goes first, under `format::HARD_STATE_KEY` (`format::encode_hard_state`), and
+    /// The hard state goes first, under `format::HARD_STATE_KEY` (`format::hard_state_bytes`), and
     /// into `peer.written`. The entries may land in later batches, so cap its commit index just
     /// before the first of them: otherwise a crash could commit the entries that they replace. Do
     /// not lower it below the commit index already written.
@@ -212,7 +213,7 @@ impl<M: StateMachine> Shard<'_, M> {
             mark!("a commit index is held back");
         }
         let state = HardState { commit, ..state };
-        self.log.batch.put(group, format::HARD_STATE_KEY, format::encode_hard_state(state));
+        self.log.batch.put_slices(group, format::HARD_STATE_KEY, &format::hard_state_bytes(state));
         peer.written = state;
         if !repaired.is_empty() {
             let end = first.map_or(peer.node.last().index, Index::prev);
@@ -234,7 +235,7 @@ impl<M: StateMachine> Shard<'_, M> {
             self.out.must_sync = true;
         }
         for run in entries {
-            let own: Vec<LogEntry> = run.iter().cloned().map(LogEntry).collect();
+            let own: Few<LogEntry> = run.iter().cloned().map(LogEntry).collect();
             for part in parts(&own, self.shared.config.batch_bytes_max) {
                 self.log.roll(bytes_of(part), &mut self.out.logs, self.shared.config);
                 self.log.batch.append(group, part).expect("raft's entries follow each other");
@@ -250,7 +251,11 @@ impl<M: StateMachine> Shard<'_, M> {
     }
 
     /// Holds messages until the accumulating batch is durable.
-    pub(crate) fn promise(&mut self, peer: &Peer<M::Local>, promises: Vec<Message>) {
+    pub(crate) fn promise(
+        &mut self,
+        peer: &Peer<M::Local>,
+        promises: impl IntoIterator<Item = Message>,
+    ) {
         for message in promises {
             if let Some(message) = addressed(peer, message, self.shared.now) {
                 self.log.promises.push(message);
@@ -385,8 +390,8 @@ fn bytes_of(entries: &[LogEntry]) -> u64 {
 }
 
 /// Splits entries into parts of at most `bytes_max`, which a single entry may exceed.
-fn parts(entries: &[LogEntry], bytes_max: u64) -> Vec<&[LogEntry]> {
-    let mut parts = Vec::new();
+fn parts(entries: &[LogEntry], bytes_max: u64) -> Few<&[LogEntry]> {
+    let mut parts = Few::new();
     let (mut start, mut bytes) = (0, 0);
     for (at, entry) in entries.iter().enumerate() {
         let size = entry.0.size_bytes();

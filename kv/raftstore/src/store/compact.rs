@@ -18,7 +18,7 @@ use crate::machine::StateMachine;
 use crate::task::Task;
 
 impl<M: StateMachine> Store<M> {
-    /// Finds which of these regions' logs must be truncated, and notes how far in `peer.compact`.
+    /// Adds those of these regions whose logs must be truncated to `self.compacting`, and notes how far in `peer.compact`.
     ///
     /// Nothing is truncated here. If any is due and no flush is in flight, set `is_flushing` and
     /// add one `Task::Flush` for all regions to `self.out.tasks`; `flushed` takes over when it is
@@ -30,6 +30,7 @@ impl<M: StateMachine> Store<M> {
             if peer.is_initialised() && !peer.is_installing() {
                 peer.compact = peer.compaction_due(&self.config).max(peer.compact);
                 is_any |= peer.compact.is_some();
+                self.compacting.extend(peer.compact.map(|_| region));
             }
         }
         if is_any && !self.is_flushing {

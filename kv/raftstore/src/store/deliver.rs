@@ -106,7 +106,7 @@ impl<M: StateMachine> Store<M> {
             PeerBody::SnapshotRefused { snapshot } => self.snapshot_refused(region, from, snapshot),
             PeerBody::SnapshotWanted { index } => self.snapshot_wanted(region, from, index),
             PeerBody::Hibernate { term, offer } => {
-                peer.hibernation.offered = Some((from, term, offer));
+                peer.hibernation.offered = Some(Box::new((from, term, offer)));
                 self.dirty.insert(region);
                 Some(())
             }

@@ -64,7 +64,10 @@ impl<M: StateMachine> Store<M> {
                 }
                 Done::Snapshot(region, source) => self.snapshot_viewed(region, source),
                 Done::Checksum(region, source) => self.begin_checksum(region, source),
-                Done::Flushed(applied) => self.flushed(&applied.into_iter().collect()),
+                Done::Flushed(applied) => {
+                    let wanted = applied.into_iter().filter(|it| self.compacting.contains(&it.0));
+                    self.flushed(&wanted.collect());
+                }
             }
         }
     }
@@ -234,14 +237,13 @@ impl<M: StateMachine> Store<M> {
 
     /// Truncates logs after a flush of the engine, and clears `is_flushing`.
     ///
-    /// `applied` has each region's durable applied index; a missing region has none. Take each
-    /// peer's `compact`, and `cut_log` up to it, but never past that durable index or
-    /// `peer.applied`. Skip a peer that `is_installing`, or is already truncated that far.
+    /// `applied` has the durable applied indexes; a missing region has none. Take the regions out of
+    /// `self.compacting`, and each peer's `compact`. `cut_log` up to it, but never past that durable
+    /// index or `peer.applied`. Skip a peer that `is_installing`, or is already truncated that far.
     fn flushed(&mut self, applied: &BTreeMap<RegionId, Index>) {
         // stage 2c
         self.is_flushing = false;
-        let regions: Vec<RegionId> = self.regions().collect();
-        for region in regions {
+        for region in std::mem::take(&mut self.compacting) {
             let Some(peer) = self.peers.get_mut(&region) else { continue };
             let Some(wanted) = peer.compact.take() else { continue };
             let durable = applied.get(&region).copied().unwrap_or(Index(0));

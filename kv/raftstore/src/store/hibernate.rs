@@ -49,6 +49,7 @@ impl<M: StateMachine> Store<M> {
     /// answers by heartbeats; without it an election begins after the usual time.
     pub fn wake(&mut self, region: RegionId) {
         let Some(peer) = self.peers.get_mut(&region) else { return };
+        peer.prefetch();
         peer.hibernation.idle_ticks = 0;
         if !peer.wake(self.tick) {
             return;

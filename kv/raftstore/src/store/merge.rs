@@ -1,5 +1,7 @@
 //! Merges of regions, as the leaders of both advance them. The protocol stands in [`mod@crate::merge`].
 
+use std::collections::BTreeSet;
+
 use mark::mark;
 use proto::peer::{Region, RegionError, RegionId};
 use raft::{Entries, Entry, EntryId, Index, Payload};
@@ -174,13 +176,9 @@ impl<M: StateMachine> Store<M> {
     /// Has the regions on this store that a snapshot shows to be out of date ask whether they still exist.
     pub(super) fn doubt_older(&mut self, new: &Region) {
         let version = new.epoch.version;
-        let is_older = |peer: &Peer<M::Local>| {
-            let region = &peer.region;
-            let is_other = peer.is_initialised() && region.id != new.id;
-            is_other && region.overlaps(new) && region.epoch.version < version
-        };
-        let older = self.peers.values().filter(|peer| is_older(peer)).map(|peer| peer.region.id);
-        for region in older.collect::<Vec<_>>() {
+        let older =
+            self.overlapping(new).filter(|it| it.id != new.id && it.epoch.version < version);
+        for region in older.map(|it| it.id).collect::<BTreeSet<_>>() {
             self.doubt_membership(region);
         }
         if let Some(peer) = self.peers.get_mut(&new.id) {

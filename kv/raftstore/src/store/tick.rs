@@ -40,6 +40,7 @@ impl<M: StateMachine> Store<M> {
     fn tick_region(&mut self, id: RegionId, failed: &mut Vec<Failed>) {
         let (now, config) = (self.tick, &self.config);
         let Some(peer) = self.peers.get_mut(&id) else { return };
+        peer.prefetch();
         let hibernation = &mut peer.hibernation;
         hibernation.idle_ticks = hibernation.idle_ticks.saturating_add(1);
         hibernation.unheard_ticks = hibernation.unheard_ticks.saturating_add(1);
@@ -48,7 +49,7 @@ impl<M: StateMachine> Store<M> {
         if is_covered {
             peer.silent_ticks = 0;
             if peer.may_rest(&self.links, config) {
-                (peer.hibernation.since, peer.hibernation.offer) = (Some(now), None);
+                peer.hibernate(now);
                 self.active.remove(&id);
                 return;
             }

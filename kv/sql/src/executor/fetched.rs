@@ -1,9 +1,9 @@
 //! The pairs that the lookups of a [batch of rows](super::ahead) are going to read: [`Fetched`].
 
-use std::collections::HashMap;
 use std::ptr;
 
 use bytes::Bytes;
+use foldhash::{HashMap, HashMapExt};
 
 use super::Executor;
 use super::memory::Reservation;

@@ -3,9 +3,10 @@
 use std::borrow::Cow;
 use std::cell::OnceCell;
 use std::cmp::Ordering;
-use std::collections::HashMap;
 use std::ptr;
 use std::rc::Rc;
+
+use foldhash::{HashMap, HashMapExt};
 
 use super::buckets::{self, Buckets};
 use super::memory::Reservation;

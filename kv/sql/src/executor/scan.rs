@@ -1,10 +1,10 @@
 //! Reads the rows of a table: bounds become key ranges, and those become gets or scans.
 
-use std::collections::HashSet;
 use std::ops::Bound::Unbounded;
 
 use bytes::Bytes;
 use expr::program::decode_group;
+use foldhash::{HashSet, HashSetExt};
 
 use super::fetched::joined;
 use super::memory::Reservation;

@@ -1,6 +1,6 @@
 //! `INTERSECT`, `EXCEPT` and recursive unions.
 
-use std::collections::{HashMap, HashSet};
+use foldhash::{HashMap, HashMapExt, HashSet, HashSetExt};
 
 use super::sorter::Sorter;
 use super::{Consumer, Executor};

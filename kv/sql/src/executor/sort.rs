@@ -1,6 +1,6 @@
 //! `ORDER BY` and `DISTINCT`.
 
-use std::collections::HashSet;
+use foldhash::{HashSet, HashSetExt};
 
 use super::sorter::Sorter;
 use super::{Consumer, Executor};

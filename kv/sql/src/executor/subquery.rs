@@ -1,10 +1,10 @@
 //! The values of subqueries.
 
-use std::collections::{HashMap, HashSet};
 use std::ptr;
 use std::rc::Rc;
 
 use expr::connect;
+use foldhash::{HashMap, HashMapExt, HashSet};
 
 use super::Executor;
 use super::hash_table::{HashTable, Row, Size, hash_key};

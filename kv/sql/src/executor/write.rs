@@ -1,8 +1,9 @@
 //! `UPDATE` and `DELETE`, and what they share with `INSERT`. Each finds all its rows before it writes, so that it never reads
 //! its own output. Many rows wait in a temporary file.
 
-use std::collections::HashSet;
 use std::sync::Arc;
+
+use foldhash::{HashSet, HashSetExt};
 
 use super::children::Children;
 use super::sorter::{Sorted, Sorter};
