@@ -103,7 +103,7 @@ impl<M: StateMachine> Store<M> {
             let Some(other) = peer.region.peer_on(store) else { continue };
             let (leads, is_up) = (peer.node.is_leader(), matches!(change, LinkChange::Up { .. }));
             if is_up && peer.is_idle_without_leader() && !self.waking.admits(peer) {
-                peer.hibernation.since = Some(self.tick);
+                peer.hibernate(self.tick);
                 self.active.remove(&peer.region.id);
             }
             let (must_wake, missed_ticks) = match change {
