@@ -3,6 +3,7 @@
 //! Writes are numbered. When those in memory reach a limit, they become a [`Segment`] in a temporary file. It keeps all
 //! versions of a key with their numbers, so undoing only lowers the number from which they are ignored.
 
+mod merge;
 mod segment;
 
 use std::collections::BTreeMap;
@@ -13,16 +14,23 @@ use bytes::Bytes;
 
 use crate::error::Result;
 use crate::spill::{TempFile, TempSpace};
+use merge::{Merge, Source};
 use segment::Segment;
 
 /// Approximate memory of an entry beyond its key and value, in bytes.
 pub(super) const ENTRY_BYTES: usize = 128;
 
+/// Bytes of values beyond which a page takes no further entry.
+const PAGE_BYTES_MAX: usize = 4 << 20;
+
+/// An entry with the number of its write.
+type Numbered = (usize, Entry);
+
 #[derive(Debug)]
 pub(super) struct Buffer {
-    entries: BTreeMap<Bytes, Entry>,
+    entries: BTreeMap<Bytes, Numbered>,
     /// For each write in memory: its key, the entry that it replaced, and `bytes` before it.
-    undo: Vec<(Bytes, Option<Entry>, usize)>,
+    undo: Vec<(Bytes, Option<Numbered>, usize)>,
     /// The number of the first write in memory.
     first: usize,
     /// Approximate memory of all writes, also of replaced ones, and its limit.
@@ -34,7 +42,7 @@ pub(super) struct Buffer {
     segments: Vec<Segment>,
 }
 
-#[derive(Clone, Debug, Default, PartialEq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Entry {
     /// `None` means deleted.
     pub(super) value: Option<Bytes>,
@@ -77,14 +85,14 @@ impl Buffer {
         }
         let before = self.bytes;
         self.bytes += ENTRY_BYTES + key.len() + entry.value.as_ref().map_or(0, Bytes::len);
-        self.undo.push((key.clone(), self.entries.insert(key, entry), before));
+        let numbered = (self.mark(), entry);
+        self.undo.push((key.clone(), self.entries.insert(key, numbered), before));
         Ok(())
     }
 
     pub(super) fn get(&mut self, key: &Bytes) -> Result<Option<Entry>> {
-        let (None, Some(file)) = (self.entries.get(key), &self.file) else {
-            return Ok(self.entries.get(key).cloned());
-        };
+        let own = self.entries.get(key).map(|(_, entry)| entry);
+        let (None, Some(file)) = (own, &self.file) else { return Ok(own.cloned()) };
         self.segments.iter_mut().rev().find_map(|it| it.get(file, key).transpose()).transpose()
     }
 
@@ -100,23 +108,16 @@ impl Buffer {
         is_reverse: bool,
         limit: usize,
     ) -> Result<BTreeMap<Bytes, Entry>> {
-        let mut page =
-            Page { range: rest.clone(), is_reverse, limit, entries: BTreeMap::new(), bytes: 0 };
-        if let Some(file) = &self.file {
-            self.segments.iter_mut().try_for_each(|it| it.add_to(file, &mut page))?;
+        if rest.is_empty() {
+            return Ok(BTreeMap::new());
         }
-        if !page.range.is_empty() {
-            let mut own = self.entries.range(page.range.clone());
-            while let Some((key, entry)) = if is_reverse { own.next_back() } else { own.next() }
-                && page.add(key, || Some(entry.clone()))
-            {}
-        }
-        if is_reverse {
-            rest.end = page.range.start
-        } else {
-            rest.start = page.range.end
-        }
-        Ok(page.entries)
+        let own = directed(self.entries.range(rest.clone()), is_reverse);
+        let own = own.map(|(key, (_, entry))| Ok((key.clone(), entry.clone())));
+        let Some(file) = &self.file else { return take_page(own, rest, is_reverse, limit) };
+        let older = self.segments.iter_mut().rev();
+        let older = older.map(|it| Box::new(it.entries(file, rest.clone(), is_reverse)) as _);
+        let sources = std::iter::once(Box::new(own) as Source<'_>).chain(older).collect();
+        take_page(Merge::new(sources, is_reverse)?, rest, is_reverse, limit)
     }
 
     /// Returns a mark for [`Buffer::undo_to`].
@@ -143,22 +144,21 @@ impl Buffer {
 
     /// Moves the writes in memory to the file. If that fails, they stay.
     fn spill(&mut self) -> Result<()> {
-        // Going back through the log, each write is the entry that the next one of its key has replaced.
-        let mut versions: BTreeMap<&Bytes, (Option<&Entry>, Vec<u8>)> =
-            self.entries.iter().map(|(key, entry)| (key, (Some(entry), Vec::new()))).collect();
-        for (at, (key, replaced, _)) in self.undo.iter().enumerate().rev() {
-            if let Some((written, encoded)) = versions.get_mut(key)
-                && let Some(entry) = std::mem::replace(written, replaced.as_ref())
-            {
-                segment::put_version(encoded, self.first + at, entry);
+        // Each write names the one that it has replaced.
+        let versions = |newest| {
+            let replaced = |(number, _): &&Numbered| self.undo[number - self.first].1.as_ref();
+            let mut encoded = Vec::new();
+            for (number, entry) in std::iter::successors(Some(newest), replaced) {
+                segment::put_version(&mut encoded, *number, entry);
             }
-        }
+            encoded
+        };
         let numbers = self.first..self.mark();
         let file = match &mut self.file {
             Some(file) => file,
             none => none.insert(self.space.create()?),
         };
-        let pairs = versions.into_iter().map(|(key, (_, encoded))| (key, encoded));
+        let pairs = self.entries.iter().map(|(key, newest)| (key, versions(newest)));
         self.segments.push(Segment::write(file, numbers, pairs)?);
         (self.first, self.bytes) = (self.mark(), 0);
         self.entries.clear();
@@ -167,40 +167,70 @@ impl Buffer {
     }
 }
 
-/// The first or last entries of a range. Sources are added from the oldest to the newest.
-struct Page {
-    /// It shrinks so that it holds no more than the limits.
-    range: Range<Bytes>,
+/// Takes a page from the entries of a range, and removes its keys from that.
+fn take_page(
+    entries: impl Iterator<Item = Result<(Bytes, Entry)>>,
+    rest: &mut Range<Bytes>,
     is_reverse: bool,
     limit: usize,
-    entries: BTreeMap<Bytes, Entry>,
-    bytes: usize,
+) -> Result<BTreeMap<Bytes, Entry>> {
+    let (mut page, mut bytes, mut beyond) = (Vec::new(), 0, None);
+    for pair in entries {
+        let (key, entry) = pair?;
+        bytes += entry.value.as_ref().map_or(0, Bytes::len);
+        if page.len() == limit || bytes > PAGE_BYTES_MAX && !page.is_empty() {
+            beyond = Some(key);
+            break;
+        }
+        page.push((key, entry));
+    }
+    match (beyond, is_reverse) {
+        (Some(key), false) => rest.start = key,
+        (Some(key), true) => rest.end = [&key, &[0][..]].concat().into(),
+        (None, false) => rest.start = rest.end.clone(),
+        (None, true) => rest.end = rest.start.clone(),
+    }
+    Ok(BTreeMap::from_iter(page))
 }
 
-impl Page {
-    const BYTES_MAX: usize = 4 << 20;
+fn directed<I: DoubleEndedIterator>(
+    mut items: I,
+    is_reverse: bool,
+) -> impl Iterator<Item = I::Item> {
+    std::iter::from_fn(move || if is_reverse { items.next_back() } else { items.next() })
+}
 
-    /// Adds the next key of a source, which may have no entry. Returns whether later keys can still belong to the page.
-    fn add(&mut self, key: &Bytes, entry: impl FnOnce() -> Option<Entry>) -> bool {
-        if !self.range.contains(key) {
-            return if self.is_reverse { *key >= self.range.end } else { *key < self.range.start };
-        }
-        let size = |entry: &Entry| entry.value.as_ref().map_or(0, Bytes::len);
-        if let Some(entry) = entry() {
-            self.bytes += size(&entry);
-            self.bytes -= self.entries.insert(key.clone(), entry).as_ref().map_or(0, size);
-        }
-        while (self.entries.len() > self.limit
-            || (self.bytes > Page::BYTES_MAX && self.entries.len() > 1))
-            && let Some((key, entry)) =
-                if self.is_reverse { self.entries.pop_first() } else { self.entries.pop_last() }
-        {
-            self.bytes -= size(&entry);
-            match self.is_reverse {
-                true => self.range.start = [&key, &[0][..]].concat().into(),
-                false => self.range.end = key,
+#[cfg(test)]
+mod tests {
+    use rand::prelude::*;
+
+    use super::*;
+
+    #[test]
+    fn pages_show_the_newest_write_that_is_not_undone() {
+        let rng = &mut StdRng::seed_from_u64(1);
+        let key = |rng: &mut StdRng| Bytes::from(format!("{:03}", rng.random_range(0..300)));
+        let (mut buffer, mut writes) = (Buffer::new(&Arc::default(), 200 << 10), Vec::new());
+        for round in 0..60 {
+            for _ in 0..40 {
+                let value = rng.random_bool(0.8).then(|| vec![rng.random(); 2000].into());
+                let (key, entry) = (key(rng), Entry { value, is_dirty: rng.random() });
+                buffer.insert(key.clone(), entry.clone()).unwrap();
+                writes.push((key, entry));
             }
+            writes.truncate(writes.len() - rng.random_range(0..30));
+            buffer.undo_to(writes.len());
+            let (range, is_reverse, limit) = (key(rng)..key(rng), rng.random(), 1 + round);
+            let mut expected: BTreeMap<_, _> = writes.iter().cloned().collect();
+            expected.retain(|key, _| range.contains(key));
+            let mut rest = range.clone();
+            while !rest.is_empty() {
+                let page = buffer.page(&mut rest, is_reverse, limit).unwrap();
+                let next = || if is_reverse { expected.pop_last() } else { expected.pop_first() };
+                assert!(page == std::iter::from_fn(next).take(limit).collect(), "round {round}");
+            }
+            assert!(expected.is_empty(), "round {round}");
         }
-        true
+        assert!(buffer.segments.len() > 5);
     }
 }

@@ -5,12 +5,12 @@
 //!  version   number (u64)  flags (1 dirty, 2 has a value)  length (u32)  value
 //! ```
 
-use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
+use std::hash::BuildHasher;
 use std::ops::Range;
 
 use bytes::{Buf, BufMut, Bytes};
 
-use super::{Entry, Page};
+use super::{Entry, directed};
 use crate::error::Result;
 use crate::spill::{Run, TempFile};
 
@@ -60,22 +60,31 @@ impl Segment {
         Ok(pairs.binary_search_by(|it| it.0.cmp(key)).ok().and_then(|at| newest(&pairs[at].1, end)))
     }
 
-    pub(super) fn add_to(&mut self, file: &TempFile, page: &mut Page) -> Result<()> {
-        let first = self.run.count_blocks(|first| first <= page.range.start).saturating_sub(1);
-        let (mut blocks, end) =
-            (first..self.run.count_blocks(|first| first < page.range.end), self.numbers.end);
-        let is_reverse = page.is_reverse;
-        while let Some(at) = if is_reverse { blocks.next_back() } else { blocks.next() } {
-            let mut pairs = self.block(file, at)?.iter();
-            while let Some((key, versions)) =
-                if is_reverse { pairs.next_back() } else { pairs.next() }
-            {
-                if !page.add(key, || newest(versions, end)) {
-                    return Ok(());
-                }
+    /// Returns the entries of a range that are not undone.
+    pub(super) fn entries<'a>(
+        &'a mut self,
+        file: &'a TempFile,
+        range: Range<Bytes>,
+        is_reverse: bool,
+    ) -> impl Iterator<Item = Result<(Bytes, Entry)>> + use<'a> {
+        let first = self.run.count_blocks(|first| first <= range.start).saturating_sub(1);
+        let blocks = first..self.run.count_blocks(|first| first < range.end);
+        let (mut blocks, end) = (directed(blocks, is_reverse), self.numbers.end);
+        // The present block, and the positions in it that are left.
+        let (mut block, mut left) = (0, directed(0..0, is_reverse));
+        let mut next = move || loop {
+            if let Some(at) = left.next() {
+                let (key, versions) = &self.block(file, block)?[at];
+                let Some(entry) = newest(versions, end) else { continue };
+                return Ok(Some((key.clone(), entry)));
             }
-        }
-        Ok(())
+            let Some(at) = blocks.next() else { return Ok(None) };
+            let pairs = self.block(file, at)?;
+            let position = |key: &Bytes| pairs.partition_point(|it| it.0 < key);
+            (block, left) =
+                (at, directed(position(&range.start)..position(&range.end), is_reverse));
+        };
+        std::iter::from_fn(move || next().transpose())
     }
 
     fn block(&mut self, file: &TempFile, at: usize) -> Result<&[(Bytes, Bytes)]> {
@@ -119,7 +128,7 @@ fn newest(versions: &Bytes, end: usize) -> Option<Entry> {
 
 /// Returns the words and bits of a key in a filter.
 fn probes(key: &[u8], words: usize) -> impl Iterator<Item = (usize, u64)> {
-    let hash = BuildHasherDefault::<DefaultHasher>::default().hash_one(key);
+    let hash = foldhash::quality::FixedState::default().hash_one(key);
     (0..PROBES).map(move |probe| {
         let bit = hash.wrapping_add(probe.wrapping_mul(hash.rotate_left(32)));
         ((bit >> 6) as usize % words, 1 << (bit % 64))
