@@ -76,7 +76,11 @@ impl Planner<'_> {
             ast::Expr::Boolean(truth) => Ok(Expr::Boolean(*truth)),
             ast::Expr::Parameter(at, _) => {
                 self.environment.dependencies.note_value(*at);
-                self.literal(self.environment.parameters.get(*at).cloned().into())
+                match self.environment.parameters.get(*at).cloned().into() {
+                    // Bare bytes would be a hexadecimal literal, and so a number beside one.
+                    bytes @ Value::Bytes(_) => Ok(constant(bytes, Strength::Literal)),
+                    other => self.literal(other),
+                }
             }
             ast::Expr::Variable(name)
                 if let Some(field) = self.loaded.iter().find(|it| it.name == *name) =>

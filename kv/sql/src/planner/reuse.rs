@@ -125,9 +125,11 @@ impl Guard {
 impl Planner<'_> {
     /// Replaces the constant that a parameter has become by a reference, if it still has the parameter's value.
     pub(super) fn refer(&self, source: &ast::Expr, planned: &mut Expr) {
-        let (ast::Expr::Parameter(at, _), Expr::Constant(value)) = (source, &*planned) else {
-            return;
+        let bare = match &*planned {
+            Expr::Collate(bytes, Type::BYTES, ast::Strength::Literal) => bytes,
+            other => other,
         };
+        let (ast::Expr::Parameter(at, _), Expr::Constant(value)) = (source, bare) else { return };
         let environment = &self.environment;
         let Some(given) = environment.parameters.get(*at) else { return };
         let is_same = match given {
@@ -185,6 +187,7 @@ impl Planner<'_> {
             };
             let is_of_kind = match self.environment.parameters.get(*at) {
                 Some(Value::Text(..)) => column.ty.is_text(),
+                Some(Value::Bytes(_)) => matches!(column.ty, Type::Bytes(_)),
                 Some(value) => {
                     value.is_number() && column.ty.is_number() && column.ty != Type::Year
                 }
@@ -192,7 +195,7 @@ impl Planner<'_> {
             };
             if is_of_kind {
                 let charset = column.ty.collation().charset();
-                if charset != Charset::Utf8mb4 {
+                if column.ty.is_text() && charset != Charset::Utf8mb4 {
                     self.environment.dependencies.charsets.borrow_mut().insert(*at, charset);
                 }
                 self.refer(sources[own], &mut pair[own]);

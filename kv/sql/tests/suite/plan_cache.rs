@@ -47,6 +47,22 @@ fn prepared_and_repeated_statements_are_planned_once() {
 }
 
 #[test]
+fn statements_with_binary_keys_are_planned_once() {
+    let mut session = Stores::new(100).connect();
+    execute(&mut session, "CREATE TABLE t (id BINARY(2) PRIMARY KEY, data BLOB)").unwrap();
+    let (insert, select) =
+        (parse("INSERT INTO t VALUES (?, ?)"), parse("SELECT HEX(data) FROM t WHERE id = ?"));
+    let before = plans(&mut session);
+    for byte in 0xa0..0xb0 {
+        let id = Value::Bytes(vec![byte, 0xff].into());
+        rows(&mut session, &insert, &[id.clone(), id.clone()]);
+        assert!(rows(&mut session, &select, &[id]).contains(&format!("{byte:X}FF")));
+    }
+    let (after, later) = (plans(&mut session), plans(&mut session));
+    assert_eq!(after - before - (later - after), 2);
+}
+
+#[test]
 fn statements_with_prices_and_times_of_change_are_planned_once() {
     let mut session = Stores::new(100).connect();
     let table = "CREATE TABLE t (id INT PRIMARY KEY, price DECIMAL(9, 2), seen DATETIME(6), \
