@@ -146,13 +146,15 @@ pub(crate) struct RollupKey {
 pub(crate) struct Hash {
     pub(crate) build: Vec<Expr>,
     pub(crate) probe: Vec<Expr>,
-    /// Whether a probe with a null finds all rows that have one in their key.
-    pub(crate) matches_nulls: bool,
+    /// The number of leading keys that are compared by `=`. In the others, null equals null.
+    pub(crate) strict: usize,
     pub(crate) kept: Vec<Slot>,
     /// Slots of outer queries that the input reads. The table is rebuilt when they change.
     pub(crate) outer: Vec<Slot>,
     /// A plan that finds the rows for one probe by an index. It is used instead, until it has cost as much as the input.
     pub(crate) lookup: Option<Box<Plan>>,
+    /// Whether the lookup is narrowed by a column that is not part of the key, as for a range.
+    pub(crate) has_finer_lookup: bool,
     /// The expected cost of the input in rows, if it has a lookup; 0 if that is not known.
     pub(crate) rows: usize,
 }

@@ -14,6 +14,9 @@ const ROWS_PER_LOOKUP: usize = 32;
 /// The same for one of many keys that are [fetched together](super::ahead).
 const ROWS_PER_KEY: usize = 3;
 
+/// The number of rows in a hash table whose comparison costs about as much as scanning one.
+const COMPARED_PER_ROW: usize = 4;
+
 /// The cost of lookups, in scanned rows, at which a hash table is first considered.
 const COST_MIN: usize = 1024;
 
@@ -22,6 +25,8 @@ const COST_MIN: usize = 1024;
 pub(super) struct Spent {
     now: usize,
     tried: usize,
+    /// The number of those lookups.
+    probes: usize,
 }
 
 impl<'a> Executor<'a> {
@@ -39,8 +44,8 @@ impl<'a> Executor<'a> {
                 None => return self.look_up(input, lookup, consume),
             },
         };
-        let key = self.hash_key_of(&hash.probe)?;
-        if key.is_none() && !hash.matches_nulls {
+        let key = self.hash_key_of((&hash.probe, hash.strict))?;
+        if key.is_none() {
             return Ok(true);
         }
         self.each(table.get(&key), |executor, row| {
@@ -89,6 +94,8 @@ impl<'a> Executor<'a> {
 
     /// Tries to read a table for the cost of the lookups so far, once that reaches its expected size and whenever it has
     /// doubled. So a join costs a small multiple of the better of both methods, even without statistics.
+    ///
+    /// A table is dropped if a probe would compare so many rows that a [finer lookup](Hash::has_finer_lookup) costs less.
     fn build_if_cheaper(
         &mut self,
         input: &Plan,
@@ -98,12 +105,13 @@ impl<'a> Executor<'a> {
         let is_fetched = lookup.first_scan().is_some_and(|it| self.has_fetched(it));
         let cost = if is_fetched { 1 } else { ROWS_PER_LOOKUP };
         let spent = self.lookups.entry(input).or_default();
-        spent.now += cost;
+        (spent.now, spent.probes) = (spent.now + cost, spent.probes + 1);
         let cost = spent.now;
         if cost < COST_MIN.max(hash.rows).max(2 * spent.tried) {
             return Ok(None);
         }
         spent.tried = cost;
+        let compared_max = COMPARED_PER_ROW * cost / spent.probes;
         // The table may have grown a little.
         let limit = cost + cost / 2;
         if self.txn()?.is_serializable() {
@@ -112,6 +120,7 @@ impl<'a> Executor<'a> {
         match self.build_for(input, hash, Size::InMemory(limit)) {
             Ok(table)
                 if table.len < limit
+                    && !(hash.has_finer_lookup && table.rows_per_key() > compared_max)
                     && self.memory.check(self.resources.memory_max / 2).is_ok() =>
             {
                 Ok(Some(table))
@@ -123,8 +132,8 @@ impl<'a> Executor<'a> {
 
     /// Reads the input of a hash operator.
     fn build_for(&mut self, input: &Plan, hash: &Hash, size: Size) -> Result<Rc<HashTable>> {
-        let table =
-            self.build(input, &hash.build, self.read_among(&hash.kept), &hash.outer, size)?;
+        let keys = (&hash.build[..], hash.strict);
+        let table = self.build(input, keys, self.read_among(&hash.kept), &hash.outer, size)?;
         if hash.outer.is_empty() && hash.lookup.is_none() {
             self.release_tables(input);
         }

@@ -1,7 +1,7 @@
 //! Rows that are read once and used many times, by [joins](super::hash) and [subqueries](super::subquery): [`HashTable`].
 
 use std::borrow::Cow;
-use std::cell::OnceCell;
+use std::cell::{OnceCell, RefCell};
 use std::cmp::Ordering;
 use std::ptr;
 use std::rc::Rc;
@@ -10,6 +10,7 @@ use foldhash::{HashMap, HashMapExt};
 
 use super::buckets::{self, Buckets};
 use super::memory::Reservation;
+use super::partial::PartialKeys;
 use super::sorter::Sorter;
 use super::{Evaluator, Executor};
 use crate::codec::key;
@@ -20,8 +21,11 @@ use crate::plan::{Expr, Plan, Slot};
 /// A table that may continue in a file takes this part of a statement's memory.
 const MEMORY_SHARE: usize = 2;
 
-/// `None` stands for all keys with a null.
+/// `None` stands for all keys that equal no other, since they have a null.
 type Key = Option<Vec<u8>>;
+
+/// The expressions of a key, and the number of leading ones in which a null equals nothing.
+type KeyExprs<'e> = (&'e [Expr], usize);
 
 pub(super) type Row<'t> = Cow<'t, [Value]>;
 
@@ -43,6 +47,8 @@ pub(super) struct HashTable {
     pub(super) slots: Vec<Slot>,
     /// The positions of its rows in the order of their first values, if it has no keys.
     order: OnceCell<Vec<usize>>,
+    /// Its rows by parts of their keys, if the key is the whole row.
+    pub(super) partial: RefCell<PartialKeys>,
     /// The values of the outer slots for which it was built.
     outer: Vec<Value>,
     /// The ids of the tables that were scanned for it.
@@ -58,6 +64,12 @@ impl HashTable {
 
     pub(super) fn all(&self) -> impl Iterator<Item = Result<Row<'_>>> {
         chained(self.rows.values().flatten(), self.file.as_ref().map(|it| Box::new(it.all())))
+    }
+
+    /// Returns the number of rows in memory that share the key of an average one.
+    pub(super) fn rows_per_key(&self) -> usize {
+        let keyed = self.rows.iter().filter(|(key, _)| key.is_some());
+        keyed.map(|(_, rows)| rows.len().pow(2)).sum::<usize>() / self.len.max(1)
     }
 
     /// Whether it depends on an outer row, or on the rows of a table.
@@ -121,7 +133,7 @@ impl Executor<'_> {
     pub(super) fn build(
         &mut self,
         plan: &Plan,
-        keys: &[Expr],
+        keys: KeyExprs<'_>,
         slots: Vec<Slot>,
         outer: &[Slot],
         size: Size,
@@ -133,6 +145,7 @@ impl Executor<'_> {
             len: 0,
             slots,
             order: OnceCell::new(),
+            partial: RefCell::default(),
             outer: self.save(outer),
             scanned_tables: Vec::new(),
             memory: self.memory.sibling(),
@@ -161,10 +174,10 @@ impl Executor<'_> {
     }
 
     /// Returns the key of the row in the slots.
-    pub(super) fn hash_key_of(&mut self, exprs: &[Expr]) -> Result<Key> {
+    pub(super) fn hash_key_of(&mut self, (exprs, strict): KeyExprs<'_>) -> Result<Key> {
         Ok(match exprs.iter().all(|it| self.peek(it).is_some()) {
-            true => hash_key(exprs.iter().filter_map(|it| self.peek(it))),
-            false => hash_key(&self.eval_all(exprs)?),
+            true => hash_key(exprs.iter().filter_map(|it| self.peek(it)), strict),
+            false => hash_key(&self.eval_all(exprs)?, strict),
         })
     }
 
@@ -175,6 +188,9 @@ impl Executor<'_> {
     }
 }
 
-pub(super) fn hash_key<'v>(values: impl IntoIterator<Item = &'v Value> + Clone) -> Key {
-    (!values.clone().into_iter().any(Value::is_null)).then(|| key::transient(values))
+pub(super) fn hash_key<'v>(
+    values: impl IntoIterator<Item = &'v Value> + Clone,
+    strict: usize,
+) -> Key {
+    (!values.clone().into_iter().take(strict).any(Value::is_null)).then(|| key::transient(values))
 }

@@ -44,9 +44,9 @@ impl<'p> Filterable<'p> {
             )
             | Plan::Join { left: first, .. } => Filterable::of(first),
             Plan::Unary(input, Operator::Hash(hash))
-                if hash.lookup.is_none() && hash.outer.is_empty() && !hash.matches_nulls =>
+                if hash.lookup.is_none() && hash.outer.is_empty() =>
             {
-                hash.build.iter().zip(&hash.probe).find_map(|(column, probe)| {
+                hash.build[..hash.strict].iter().zip(&hash.probe).find_map(|(column, probe)| {
                     let scan = origin(input, column.as_slot()?)?;
                     Some(Filterable { input, scan, column, probe: probe.as_slot()? })
                 })

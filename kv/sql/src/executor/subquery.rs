@@ -71,7 +71,8 @@ impl Executor<'_> {
             Test::Any(_) if probes.is_some() || keyed.is_empty() => Size::InMemory(usize::MAX),
             Test::Any(_) | Test::Rows => Size::Any,
         };
-        let table = self.build(&query.plan, &keys, slots_of(&query.fields), outer, size);
+        let table =
+            self.build(&query.plan, (&keys, keys.len()), slots_of(&query.fields), outer, size);
         if table.as_ref().is_err_and(|it| it.kind == Kind::OutOfMemory) {
             self.too_large.entry(&query.plan).or_default();
         }
@@ -142,7 +143,12 @@ impl Executor<'_> {
         };
         let is_sorted = subquery.outer.is_empty()
             && matches!(row, [operand] if is_ordered_alike(&operand.ty(), &query.fields[0].ty));
+        let is_indexed =
+            subquery.is_keyed(row) && subquery.outer.is_empty() && !subquery.is_volatile;
         let row = self.eval_all(row)?;
+        if is_indexed && let Some(value) = self.test_by_partial_keys(&table, &row)? {
+            return Ok(value);
+        }
         let holds = |other: Result<Row<'_>>| {
             connect(
                 row.iter()
@@ -153,7 +159,7 @@ impl Executor<'_> {
         };
         // With one column, all rows that involve a null have the same result.
         let nulls = if row.len() == 1 { 1 } else { usize::MAX };
-        match hash_key(keyed.iter().map(|at| &row[*at])) {
+        match hash_key(keyed.iter().map(|at| &row[*at]), keyed.len()) {
             _ if let [Value::Null] = row[..] => connect(all.take(1).map(holds), true),
             key @ Some(_) if !keyed.is_empty() => {
                 let rows = table.get(&key).chain(table.get(&None).take(nulls));

@@ -160,9 +160,10 @@ impl Planner<'_> {
             .map(|it| self.compare_rows(Comparison::Eq, rule, &operand, it))
             .collect::<Result<_>>()?;
         let ty = operand[0].ty();
+        let is_ordered_alike = |it: &Type| it.has_keys_of(&ty) || it.is_moment() && ty.is_moment();
         let constant = |test: &Expr| match test {
             Expr::Compare(_, pair)
-                if ty != Type::Json && pair[0].ty() == ty && pair[1].ty().has_keys_of(&ty) =>
+                if ty != Type::Json && pair[0].ty() == ty && is_ordered_alike(&pair[1].ty()) =>
             {
                 pair[1].as_constant().cloned()
             }

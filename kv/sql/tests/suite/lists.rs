@@ -117,3 +117,36 @@ fn the_last_result_of_a_long_case_is_planned_once() {
         "5\n777"
     );
 }
+
+/// A correlated subquery is compared row by row.
+#[test]
+fn a_row_with_nulls_is_looked_up_by_its_other_columns() {
+    let mut session = session();
+    for (row, columns, filter) in [
+        ("a + 30, b", "a, b", "a IS NOT NULL"),
+        ("b, a", "b, a", "id < 20"),
+        ("a, id % 7, s", "a, b, s", "id > 20 AND a IS NOT NULL"),
+    ] {
+        let [hashed, compared] = ["", "AND x.id >= 0"].map(|outer| {
+            let test = format!("({row}) IN (SELECT {columns} FROM t WHERE {filter} {outer})");
+            run(&mut session, &format!("SELECT {test} FROM t x ORDER BY id"))
+        });
+        assert_eq!(hashed, compared, "{row}");
+        assert!(hashed.contains('1') && hashed.contains('0') && hashed.contains("NULL"), "{row}");
+    }
+    // Comparing each row with all that have a null would not end in the time that a test has.
+    let pairs = "SELECT x.id * 200 + y.id k, IF(y.id % 4, NULL, 1) n FROM t x, t y";
+    let test = "(k + 30000, n) NOT IN (SELECT k, n FROM p)";
+    let query = format!("WITH p AS ({pairs}) SELECT COUNT(*) FROM p WHERE {test}");
+    assert_eq!(run(&mut session, &query), "30000");
+}
+
+#[test]
+fn a_list_of_dates_is_searched_for_a_computed_date() {
+    let mut session = session();
+    let list = Vec::from_iter((10..30).map(|day| format!("'2024-01-{day}'"))).join(",");
+    let test = format!("DATE('2024-01-01' + INTERVAL id DAY) IN ({list}, '2024-02-02 01:00')");
+    let query = format!("SELECT COUNT(*) FROM t WHERE {test}");
+    assert_eq!(run(&mut session, &query), "20");
+    assert!(plan(&mut session, &query).contains("in (21 values)"));
+}

@@ -48,6 +48,14 @@ impl Shop {
         self.stores.take_scanned();
         (run(&mut self.session, query), self.reads.load(Relaxed), self.stores.take_scanned())
     }
+
+    /// Checks that no operator of a join produces many more rows than the tables have.
+    fn assert_linear(&mut self, join: &str) {
+        let plan = run(&mut self.session, &format!("EXPLAIN ANALYZE SELECT COUNT(*) FROM {join}"));
+        let rows = plan.split("(rows=").skip(1);
+        let rows = rows.map(|it| it.split(' ').next().unwrap().parse::<u32>().unwrap());
+        assert!(rows.max().unwrap() < 20_000, "{plan}");
+    }
 }
 
 /// Queries with their results, and the most requests and scanned pairs that they may take.
@@ -356,12 +364,35 @@ fn an_enum_of_many_words_is_sorted_by_the_stores() {
 fn overlapping_lookups_give_way_to_a_hash_table() {
     let mut shop = Shop::new(Options::default());
     let join = "orders a JOIN orders b ON a.total = b.total AND a.id > b.id WHERE a.id < 400";
-    let plan = run(&mut shop.session, &format!("EXPLAIN ANALYZE SELECT COUNT(*) FROM {join}"));
-    let rows = plan
-        .split("(rows=")
-        .skip(1)
-        .map(|it| it.split(' ').next().unwrap().parse::<u32>().unwrap());
-    assert!(rows.max().unwrap() < 20_000, "{plan}");
+    shop.assert_linear(join);
+}
+
+/// Almost all orders have the same status, so that alone makes a useless hash key.
+#[test]
+fn a_join_compares_a_row_only_with_those_that_its_other_conditions_leave() {
+    let mut shop = Shop::new(Options::default());
+    let script = "CREATE TABLE refs (id INT PRIMARY KEY, status VARCHAR(9), text VARCHAR(9), n INT); \
+                  INSERT INTO refs SELECT id, status, id, IF(id % 1000, id, NULL) FROM orders";
+    execute(&mut shop.session, script).unwrap();
+    for (table, condition, count) in [
+        ("orders", "b.id = a.text", "3000"),
+        ("orders", "b.total = a.text", "3000"),
+        ("refs", "b.n <=> a.n", "3006"),
+        ("orders", "b.id BETWEEN a.id AND a.id + 1", "5700"),
+    ] {
+        let join = format!("refs a LEFT JOIN {table} b ON b.status = a.status AND {condition}");
+        assert_eq!(shop.measure(&format!("SELECT COUNT(b.id) FROM {join}")).0, count, "{join}");
+        shop.assert_linear(&join);
+    }
+}
+
+#[test]
+fn a_long_list_still_filters_the_rows_of_a_lookup() {
+    let mut shop = Shop::new(Options::default());
+    let list = Vec::from_iter((1..=400).map(|it| (2 * it).to_string())).join(",");
+    let join = format!("orders o LEFT JOIN users u ON u.id = o.user AND u.id IN ({list})");
+    let query = format!("SELECT COUNT(name) FROM {join} WHERE o.id <= 10");
+    assert_eq!(shop.measure(&query).0, "5");
 }
 
 #[test]

@@ -12,6 +12,9 @@ use crate::syntax::ast::Comparison;
 const EXCLUDED_SHARE_MIN: f64 = 0.5;
 const EXCLUDED_VALUES_MAX: usize = 16;
 
+/// Maximum length of a list that narrows the lookup of a single value.
+const LOOKUP_LIST_MAX: usize = 16;
+
 pub(super) struct KeyColumn<'a> {
     environment: &'a Environment<'a>,
     source: &'a TableRef,
@@ -35,6 +38,10 @@ impl<'a> KeyColumn<'a> {
     /// Returns what follows for this column if all conditions hold.
     pub(super) fn all<'e>(&self, conditions: impl Iterator<Item = &'e Expr>) -> Option<Bounds> {
         let mut parts: Vec<Bounds> = conditions.filter_map(|it| self.implied_by(it)).collect();
+        // A lookup would turn the whole list into ranges for each outer row, and the filter searches it anyway.
+        if parts.iter().any(|it| !it.is_constant() && it.points() == Some(1)) {
+            parts.retain(|it| !matches!(it, Bounds::Any(list) if list.len() > LOOKUP_LIST_MAX));
+        }
         if parts.len() > 1 { Some(Bounds::All(parts)) } else { parts.pop() }
     }
 

@@ -3,7 +3,7 @@
 
 use super::{Join, Relation, Unplanned};
 use crate::datum::Type;
-use crate::plan::{Expr, Hash, Operator, Plan, Scan, Slot, TableRef, cannot_fail};
+use crate::plan::{Bounds, Expr, Hash, Operator, Plan, Scan, Slot, TableRef, cannot_fail};
 use crate::planner::Environment;
 use crate::planner::access::{self, Wanted};
 use crate::planner::cost::{Estimator, HASHED_ROW, RETURNED_ROW, SCANNED_ROW};
@@ -66,19 +66,25 @@ impl Conditions {
         let sides = || self.all.iter().filter_map(|it| sides_of(it, &self.own));
         let mut keys: Vec<_> =
             sides().filter(|it| have_same_keys(*it)).map(|it| it.map(Expr::clone)).collect();
-        if keys.is_empty() {
-            // Equal numbers are equal as doubles, and the conditions are still checked afterwards.
-            let numbers = sides().filter(|sides| sides.iter().all(|it| it.ty().is_number()));
-            keys = numbers.map(|sides| sides.map(|it| it.clone().cast(&Type::Double))).collect();
-        }
-        let matches_nulls = keys.is_empty();
-        if matches_nulls {
-            let sides = self.all.iter().filter_map(|it| null_safe_sides_of(it, &self.own));
-            keys = sides.filter(|it| have_same_keys(*it)).map(|it| it.map(Expr::clone)).collect();
-        }
+        // Equal numbers are equal as doubles, and the conditions are still checked afterwards.
+        let numbers = sides()
+            .filter(|sides| !have_same_keys(*sides) && sides.iter().all(|it| it.ty().is_number()));
+        keys.extend(numbers.map(|sides| sides.map(|it| it.clone().cast(&Type::Double))));
+        let strict = keys.len();
+        let null_safe = self.all.iter().filter_map(|it| null_safe_sides_of(it, &self.own));
+        keys.extend(null_safe.filter(|it| have_same_keys(*it)).map(|it| it.map(Expr::clone)));
         let (build, probe) = keys.into_iter().map(<(Expr, Expr)>::from).unzip();
         let kept = self.own.clone();
-        Hash { build, probe, matches_nulls, kept, outer: Vec::new(), lookup: None, rows: 0 }
+        Hash {
+            build,
+            probe,
+            strict,
+            kept,
+            outer: Vec::new(),
+            lookup: None,
+            has_finer_lookup: false,
+            rows: 0,
+        }
     }
 
     /// Takes those that can be checked before the rows enter a hash table.
@@ -218,6 +224,9 @@ fn adaptive(
     hash.rows =
         selected.estimate(environment).map_or(0, |it| in_rows(it.cost + HASHED_ROW * it.rows));
     let whole = selected.plan(environment);
+    let is_key = |at: usize| hash.build.iter().any(|it| it.slots().contains(&(source.first + at)));
+    let is_finer = |(at, bounds): (usize, &Bounds)| !bounds.is_constant() && !is_key(at);
+    hash.has_finer_lookup = lookup.boundable_columns().zip(&lookup.bounds).any(is_finer);
     hash.lookup = Some(Box::new(Plan::Scan(lookup)));
     whole.then(Operator::Hash(hash)).filter(conditions.all)
 }
