@@ -13,8 +13,8 @@
 
 use bytes::Bytes;
 use engine::Range;
-use proto::txn::Timestamp;
 use proto::txn::keys::{decode_key, encode_key, encode_key_with, end};
+use proto::txn::{ReadPoint, Timestamp};
 
 /// Bytes of a timestamp in a key.
 pub(crate) const TIMESTAMP_BYTES: usize = 8;
@@ -57,6 +57,15 @@ pub(crate) fn versions_range(user_key: &[u8], newest: Timestamp) -> Range {
     // stage 4a
     let end = encode_key_with(user_key, &[0xff; TIMESTAMP_BYTES + 1]);
     Range { start: version_key(user_key, newest), end: Some(end.into()) }
+}
+
+/// Returns the range of a key's versions at or after `oldest`.
+pub(crate) fn versions_since(user_key: &[u8], oldest: Timestamp) -> Range {
+    let mut range = versions_range(user_key, ReadPoint::LATEST);
+    if let Some(before) = oldest.0.checked_sub(1) {
+        range.end = Some(version_key(user_key, Timestamp(before)));
+    }
+    range
 }
 
 /// Returns the range of all that belongs to the user's keys from `start` to before `end`.

@@ -1,11 +1,11 @@
 //! The versions and the lock of a key: [`Reader`] reads them, [`MvccTxn`] changes them.
 
 use bytes::Bytes;
-use engine::{Batch, Cf, Direction, Range, View};
+use engine::{Batch, Cf, Direction, Next, Range, View, Visitor, Walk};
 use proto::txn::keys::encode_key;
 use proto::txn::{ReadPoint, RecordKind, Timestamp};
 
-use crate::keys::{invalid, split_version, version_key, versions_range};
+use crate::keys::{invalid, split_version, version_key, versions_range, versions_since};
 use crate::lock::{Lock, SHORT_VALUE_BYTES_MAX};
 use crate::record::Record;
 
@@ -60,11 +60,7 @@ impl<'a> Reader<'a> {
         key: &[u8],
         oldest: Timestamp,
     ) -> impl Iterator<Item = engine::Result<(Timestamp, Record)>> + use<'a> {
-        let mut range = versions_range(key, ReadPoint::LATEST);
-        if let Some(before) = oldest.0.checked_sub(1) {
-            range.end = Some(version_key(key, Timestamp(before)));
-        }
-        self.records_in(range)
+        self.records_in(versions_since(key, oldest))
     }
 
     fn records_in(
@@ -117,6 +113,21 @@ impl<'a> Reader<'a> {
             }
         }
         Ok(None)
+    }
+
+    /// Whether [`Reader::record_of`] would find a record. It reads no values, so it is much faster among many records.
+    pub(crate) fn has_ended(&self, key: &[u8], start_ts: Timestamp) -> engine::Result<bool> {
+        let (at_start, mut found) = (version_key(key, start_ts), Ok(false));
+        let mut visit = |version: &[u8], head: &[u8]| {
+            found = Record::parse(head).ok_or_else(|| invalid("a record")).map(|(record, _)| {
+                record.start_ts == start_ts || record.has_rollback && version == at_start
+            });
+            if matches!(found, Ok(false)) { Next::Pair } else { Next::Stop }
+        };
+        let mut walk = Walk::new(Cf::Write, versions_since(key, start_ts), Direction::Forward);
+        walk.needs_prefixes_only = true;
+        self.view.walk(walk, &mut Visitor::new(&mut visit))?;
+        found
     }
 
     /// Returns the newest value committed at or before `ts`. Ignores locks.
@@ -250,6 +261,11 @@ impl<'a> MvccTxn<'a> {
         };
         self.batch.put(Cf::Write, version_key(key, self.start_ts), record.encode());
         Ok(())
+    }
+
+    /// Whether a record stands where the rollback of this transaction would.
+    pub(crate) fn has_record_at_start(&self, key: &[u8]) -> engine::Result<bool> {
+        Ok(self.record_at(key, self.start_ts)?.is_some())
     }
 
     /// Returns the write record stored at exactly `ts`, with one lookup in the reader's view.

@@ -23,21 +23,21 @@ pub(super) fn lock(txn: &mut MvccTxn<'_>, request: &PessimisticLock) -> Result<R
             own => own,
         };
         let mut read_ts = request.for_update_ts;
-        // Most keys have no recent record, which one search shows instead of three.
-        let is_quiet = request.takes_newest
-            && txn
-                .reader
-                .records_since(key, read_ts.min(txn.start_ts))
-                .next()
-                .transpose()?
-                .is_none();
-        // Once the transaction has ended on the key, this is a late copy of the request.
-        if request.takes_newest && !is_quiet && txn.reader.record_of(key, txn.start_ts)?.is_none() {
-            let newest = txn.reader.newest_record(key)?.map_or(read_ts, |(ts, _)| ts);
-            read_ts = read_ts.max(newest);
-            for_update_ts = for_update_ts.max(read_ts);
-        }
-        if own.is_none() && !is_quiet {
+        let recent = txn.reader.records_since(key, read_ts.min(txn.start_ts)).next().transpose()?;
+        // A transaction that has waited for a hot key is older than many records, which the full check would all read.
+        let may_conflict = match recent {
+            None => false,
+            // Once the transaction has ended on the key, this is a late copy of the request.
+            Some((newest, _))
+                if request.takes_newest && !txn.reader.has_ended(key, txn.start_ts)? =>
+            {
+                read_ts = read_ts.max(newest);
+                for_update_ts = for_update_ts.max(read_ts);
+                false
+            }
+            Some((newest, _)) => newest > read_ts || txn.has_record_at_start(key)?,
+        };
+        if own.is_none() && may_conflict {
             check_conflict(txn, key, read_ts.max(txn.start_ts), ConflictReason::Pessimistic)?;
         }
         let needs_value = request.returns_values || request.only_if_exists || request.takes_newest;
