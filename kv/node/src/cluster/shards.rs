@@ -305,7 +305,6 @@ impl<R> Shards<R> {
             self.core.view.release();
             self.core.recent.record(&done);
             self.core.holds.applied();
-            self.writes.applied();
         }
         self.core.regions.applied(done);
     }

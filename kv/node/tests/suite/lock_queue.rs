@@ -234,3 +234,22 @@ fn a_wait_ends_even_if_the_lock_is_never_cached() {
     let answer = response(&cluster, 1000);
     assert!(format!("{answer:?}").contains("Locked("), "{answer:?}");
 }
+
+/// A client checks the status of the holder that it is told. That of an earlier one would cost a search, and say nothing.
+#[test]
+fn a_refusal_names_the_present_holder() {
+    let mut cluster = led();
+    let store = cluster.leader(1);
+    cluster.ask(store, lock(10, 0));
+    let [.., early] = [20, 30, 40].map(|it| cluster.ask(store, lock(it, 1000)));
+    cluster.ask(store, unlock(10));
+    let [late, impatient] = [lock(50, 1000), lock(60, 0)].map(|it| cluster.ask(store, it));
+    cluster.ask(store, unlock(20));
+    cluster.node(store).set_time(Time(1000));
+    cluster.ticks(1);
+    for (call, holder) in [(impatient, 20), (early, 30), (late, 30)] {
+        let Some(txn::Response::Failed(errors)) = response(&cluster, call) else { panic!() };
+        let [KeyError::Locked(lock)] = &errors[..] else { panic!("{errors:?}") };
+        assert_eq!(lock.start_ts, Timestamp(holder));
+    }
+}

@@ -14,22 +14,29 @@
 //!
 //! Waits are reported to the scheduler, which detects deadlocks over all regions, and again when the lock has passed to
 //! another transaction. The one that would close a cycle is refused.
+//!
+//! Each key has a [`Line`]. It is looked at when a step on the key has ended here, and at each tick, since entries of
+//! another leader can end a lock too. Between ticks, no work grows with the number of waiters.
 
-use std::collections::{BTreeMap, HashMap, HashSet};
+mod line;
+
+use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use mark::mark;
 use proto::outcome::{Response, Time};
 use proto::txn::{
-    CommitMode, KeyError, PessimisticLock, Response as TxnResponse, Target, Timestamp, WaitFor,
-    Write as Step,
+    CommitMode, KeyError, LockInfo, PessimisticLock, Response as TxnResponse, Target, Timestamp,
+    WaitFor, Write as Step,
 };
 
+use super::key_index::steps;
 use super::trials::deferrable;
 use super::view::RoundView;
 use crate::cluster::job::{Now, RoutedWrite};
 use crate::cluster::trial::only_step;
 use crate::raw::command::Chunk;
+use line::Line;
 
 type Boxed<R> = Box<RoutedWrite<R>>;
 
@@ -39,40 +46,39 @@ type Answered<R> = (Boxed<R>, Vec<Response>);
 /// The requests that wait, or have their turn.
 #[derive(Debug)]
 pub(super) struct LockQueue<R> {
+    lines: BTreeMap<Bytes, Line<R>>,
     /// By the arrival of the job.
-    waiting: BTreeMap<u64, Waiting<R>>,
-    /// Whether a lock may be gone since the last look.
-    is_due: bool,
+    waits: BTreeMap<u64, Wait>,
+    /// The keys whose lock may have changed since the last look.
+    due: BTreeSet<Bytes>,
+    /// The waits that the scheduler does not know, by the tick from which they may be reported and their arrival.
+    unreported: BTreeSet<(u64, u64)>,
 }
 
 #[derive(Debug)]
-struct Waiting<R> {
-    /// `None` while it is being executed again.
-    write: Option<Boxed<R>>,
+struct Wait {
+    key: Bytes,
+    waiter: Timestamp,
     until: Time,
-    /// Responses for the client if the wait times out.
-    refusal: Vec<Response>,
-    /// Its edge of the wait-for graph.
-    wait: WaitFor,
+    /// The tick at which its job fails.
+    deadline: u64,
     /// Whether the waiter asks for its primary key. Then it rarely holds a lock, so a deadlock is unlikely, and the
-    /// report can wait for the next tick. This keeps the queue of a hot key from flooding the scheduler.
+    /// report can wait until the lock has had one holder across a tick. This keeps a hot key from flooding the scheduler.
     is_first_lock: bool,
-    /// Tick at which the edge was found; `None` once it is reported.
-    unreported_since: Option<u64>,
-    /// Tick in which it was passed over for a TiKV client, if the lock has had no holder since.
-    paused_in: Option<u64>,
+    /// Its tick in [`LockQueue::unreported`].
+    report_at: Option<u64>,
 }
 
-impl<R> Waiting<R> {
-    /// Whether its write has waited long enough.
-    fn is_over(&self, write: &RoutedWrite<R>, now: Now) -> bool {
-        self.until <= now.time || write.job.deadline <= now.ticks + 1
+impl Wait {
+    fn is_over(&self, now: Now) -> bool {
+        self.until <= now.time || self.deadline <= now.ticks + 1
     }
 }
 
 impl<R> Default for LockQueue<R> {
     fn default() -> LockQueue<R> {
-        LockQueue { waiting: BTreeMap::new(), is_due: false }
+        let (lines, waits) = Default::default();
+        LockQueue { lines, waits, due: BTreeSet::new(), unreported: BTreeSet::new() }
     }
 }
 
@@ -93,136 +99,105 @@ impl<R> LockQueue<R> {
         });
         let Some(KeyError::Locked(lock)) = met else { return Some((write, responses)) };
         // A lock that only the disk has looks free, so its waiter may be having its turn at every tick.
-        if self.waiting.get(&write.job.arrival).is_some_and(|it| it.is_over(&write, now)) {
+        if self.waits.get(&write.job.arrival).is_some_and(|it| it.is_over(now)) {
             return Some((write, responses));
         }
         mark!("a request waits for the lock of a transaction");
-        let lock = (lock.key.clone(), lock.start_ts);
-        self.add(write, lock, responses, now);
+        self.add(write, lock.clone(), now);
         None
     }
 
     /// Queues a new lock request if others wait for one of its keys. Returns the write if it does not wait.
     pub(super) fn queue_behind_others(&mut self, write: Boxed<R>, now: Now) -> Option<Boxed<R>> {
-        let is_new = !self.waiting.is_empty() && !self.waiting.contains_key(&write.job.arrival);
-        let Some(request) = is_new.then(|| patient_request(&write.chunk)).flatten() else {
-            return Some(write);
-        };
-        let Some(ahead) = self.ahead_of(request) else { return Some(write) };
-        let (lock, refusal) =
-            ((ahead.wait.key.clone(), ahead.wait.holder), first_error(&ahead.refusal));
-        self.add(write, lock, refusal, now);
+        let is_new = !self.waits.is_empty() && !self.has_turn(write.job.arrival);
+        let request = is_new.then(|| patient_request(&write.chunk)).flatten();
+        let Some(lock) = request.and_then(|it| self.awaited_lock(it)) else { return Some(write) };
+        self.add(write, lock.clone(), now);
         None
     }
 
     /// Returns the refusal of a request for locks in memory that does not wait, if others wait for one of its keys. It
-    /// would cost an entry to learn the same. The refusal may name an earlier holder.
+    /// would cost an entry to learn the same.
     pub(super) fn refusal_of(&self, write: &RoutedWrite<R>) -> Option<Vec<Response>> {
         let request = deferrable(write).filter(|it| it.wait_ms == 0)?;
-        Some(first_error(&self.ahead_of(request)?.refusal))
+        Some(refusal(KeyError::Locked(self.awaited_lock(request)?.clone())))
     }
 
     /// Takes the requests that follow a chunk into the log, since it ends the locks for which they wait.
     pub(super) fn release_behind(&mut self, chunk: &Chunk) -> Vec<Boxed<R>> {
-        let Some(step) =
-            only_step(chunk).filter(|it| !self.waiting.is_empty() && unlocks(&it.write))
+        let Some(step) = only_step(chunk).filter(|it| !self.waits.is_empty() && unlocks(&it.write))
         else {
             return Vec::new();
         };
         let (Target::Keys(keys), holder) = (step.write.target(), step.write.start_ts()) else {
             return Vec::new();
         };
-        let keys: HashSet<&Bytes> = keys.into_iter().collect();
-        // One that is being executed comes first, so that no other is taken for its key.
-        let mut queued: Vec<_> =
-            self.waiting.values_mut().filter(|it| keys.contains(&it.wait.key)).collect();
-        queued.sort_by_key(|it| (it.write.is_some(), it.wait.waiter));
-        let mut served = HashSet::new();
-        queued.retain(|it| served.insert(it.wait.key.clone()) && it.wait.holder == holder);
-        let takes_newest =
-            |write: &mut Boxed<R>| patient_request(&write.chunk).is_some_and(|it| it.takes_newest);
-        queued.into_iter().filter_map(|it| it.write.take_if(takes_newest)).collect()
+        keys.into_iter().filter_map(|key| self.lines.get_mut(key)?.take_successor(holder)).collect()
     }
 
-    /// Returns another transaction that waits for a key of a request.
-    fn ahead_of(&self, request: &PessimisticLock) -> Option<&Waiting<R>> {
-        self.waiting.values().find(|it| {
-            request.keys.contains(&it.wait.key)
-                && ![it.wait.holder, it.wait.waiter].contains(&request.start_ts)
-        })
+    /// Returns the lock on a key of a request for which another transaction waits.
+    fn awaited_lock(&self, request: &PessimisticLock) -> Option<&LockInfo> {
+        let mut lines = request.keys.iter().filter_map(|key| self.lines.get(key));
+        lines.find(|it| it.is_ahead_of(request.start_ts)).map(Line::lock)
     }
 
-    fn add(
-        &mut self,
-        write: Boxed<R>,
-        (key, holder): (Bytes, Timestamp),
-        refusal: Vec<Response>,
-        now: Now,
-    ) {
+    fn add(&mut self, write: Boxed<R>, lock: LockInfo, now: Now) {
         let request = patient_request(&write.chunk).expect("only such a request waits");
-        let (arrival, wait) =
-            (write.job.arrival, WaitFor { waiter: request.start_ts, holder, key });
-        let known = self.waiting.get(&arrival).map(|it| it.until);
-        let until = known.unwrap_or(Time(now.time.0.saturating_add(request.wait_ms)));
-        let (is_first_lock, unreported_since) =
-            (request.keys.contains(&request.primary), Some(now.ticks));
-        let write = Some(write);
-        self.waiting.insert(
-            arrival,
-            Waiting {
-                write,
-                until,
-                refusal,
-                wait,
-                is_first_lock,
-                unreported_since,
-                paused_in: None,
-            },
-        );
-        self.is_due = true;
+        let (arrival, key) = (write.job.arrival, lock.key.clone());
+        let known = self.waits.get(&arrival).map(|it| it.until);
+        let wait = Wait {
+            key: key.clone(),
+            waiter: request.start_ts,
+            until: known.unwrap_or(Time(now.time.0.saturating_add(request.wait_ms))),
+            deadline: write.job.deadline,
+            is_first_lock: request.keys.contains(&request.primary),
+            report_at: None,
+        };
+        self.leave(arrival);
+        let line = self.lines.entry(key.clone()).or_insert_with(|| Line::new(lock.clone(), now));
+        line.join((wait.waiter, arrival), write);
+        let outdated = line.set_lock(lock, now);
+        self.waits.insert(arrival, wait);
+        outdated.into_iter().chain([arrival]).for_each(|it| self.report_later(it, now.ticks));
+        self.due.insert(key);
+    }
+
+    fn report_later(&mut self, arrival: u64, ticks: u64) {
+        let wait = self.waits.get_mut(&arrival).expect("all in a line wait");
+        let tick = *wait.report_at.insert(if wait.is_first_lock { ticks + 1 } else { 0 });
+        self.unreported.insert((tick, arrival));
     }
 
     /// Takes the requests whose lock is gone, and points the edges of the others at the present holders.
     pub(super) fn release(&mut self, view: &mut RoundView, now: Now) -> Vec<Boxed<R>> {
-        if !std::mem::take(&mut self.is_due) {
-            return Vec::new();
-        }
-        let mut holders = HashMap::new();
-        let executed = self.waiting.values().filter(|it| it.write.is_none());
-        let mut taken: HashSet<Bytes> = executed.map(|it| it.wait.key.clone()).collect();
-        let mut by_age: Vec<_> =
-            self.waiting.values_mut().filter(|it| it.write.is_some()).collect();
-        by_age.sort_by_key(|it| it.wait.waiter);
-        let (mut released, mut retried) = (Vec::new(), HashSet::new());
-        for Waiting { write, wait, unreported_since, paused_in, .. } in by_age {
-            let may_retry = write.as_deref().is_some_and(retries_after_commit);
-            match *holders.entry(wait.key.clone()).or_insert_with_key(|key| view.locker(key)) {
-                None if *paused_in == Some(now.ticks) => {}
-                None if taken.insert(wait.key.clone()) => {
-                    retried.extend(may_retry.then(|| wait.key.clone()));
-                    released.extend(write.take());
-                }
-                None if may_retry && retried.contains(&wait.key) => {
-                    paused_in.get_or_insert(now.ticks);
-                }
-                Some(holder) if holder == wait.waiter => released.extend(write.take()),
-                Some(holder) if holder != wait.holder => {
-                    (wait.holder, *unreported_since) = (holder, Some(now.ticks));
-                    *paused_in = None;
-                }
-                _ => {}
-            }
+        let mut released = Vec::new();
+        for key in std::mem::take(&mut self.due) {
+            let Some(line) = self.lines.get_mut(&key) else { continue };
+            let Some(lock) = view.lock(&key) else {
+                released.extend(line.take_next(now));
+                continue;
+            };
+            let outdated = line.set_lock(lock.info(&key), now);
+            released.extend(line.take_holder());
+            outdated.into_iter().for_each(|it| self.report_later(it, now.ticks));
         }
         released
     }
 
-    /// Takes the oldest wait whose report is due, with the arrival of its job.
+    /// Takes a wait whose report is due, with the arrival of its job.
     pub(super) fn take_unreported(&mut self, ticks: u64) -> Option<(u64, WaitFor)> {
-        let mut waiting = self.waiting.iter_mut().filter(|(_, it)| it.write.is_some());
-        waiting.find_map(|(arrival, it)| {
-            it.unreported_since.take_if(|since| !it.is_first_lock || *since < ticks)?;
-            Some((*arrival, it.wait.clone()))
-        })
+        while self.unreported.first().is_some_and(|(due, _)| *due <= ticks) {
+            let (_, arrival) = self.unreported.pop_first()?;
+            let wait = self.waits.get_mut(&arrival).expect("a report ends with its wait");
+            let line = self.lines.get_mut(&wait.key).expect("each wait is in a line");
+            wait.report_at = None;
+            if wait.is_first_lock && line.has_changed_hands(ticks) {
+                self.report_later(arrival, ticks);
+            } else if let Some(edge) = line.report((wait.waiter, arrival)) {
+                return Some((arrival, edge));
+            }
+        }
+        None
     }
 
     /// Takes a request whose wait for `key` would close a cycle, unless that wait has ended meanwhile.
@@ -232,48 +207,71 @@ impl<R> LockQueue<R> {
         key: Bytes,
         cycle: Vec<WaitFor>,
     ) -> Option<Answered<R>> {
-        let waiting = self.waiting.get_mut(&arrival).filter(|it| it.unreported_since.is_none())?;
-        let write = waiting.write.take()?;
-        self.leave(arrival);
-        let refusal = TxnResponse::Failed(vec![KeyError::Deadlock { key, cycle }]);
-        Some((write, vec![Response::Txn(Box::new(refusal))]))
+        self.waits.get(&arrival).filter(|it| it.report_at.is_none())?;
+        Some((self.take_out(arrival)?.0, refusal(KeyError::Deadlock { key, cycle })))
     }
 
-    /// Ends the pauses at a tick, and takes the requests that have waited long enough.
+    /// Takes the requests that have waited long enough. All lines are looked at again, which also ends their pauses.
     pub(super) fn expire(&mut self, now: Now) -> Vec<Answered<R>> {
-        self.is_due |= self.waiting.values().any(|it| it.paused_in.is_some());
-        let is_over = |_: &u64, waiting: &mut Waiting<R>| {
-            waiting.write.as_ref().is_some_and(|write| waiting.is_over(write, now))
-        };
-        let over = self.waiting.extract_if(.., is_over);
-        over.filter_map(|(_, it)| Some((it.write?, it.refusal))).collect()
+        self.due.extend(self.lines.keys().cloned());
+        let over = self.waits.iter().filter(|(_, it)| it.is_over(now));
+        let over: Vec<u64> = over.map(|(arrival, _)| *arrival).collect();
+        let taken = over.into_iter().filter_map(|it| self.take_out(it));
+        taken.map(|(write, lock)| (write, refusal(KeyError::Locked(lock)))).collect()
+    }
+
+    /// Ends the wait of a request, unless that is being executed. Returns it with the lock for which it has waited.
+    fn take_out(&mut self, arrival: u64) -> Option<(Boxed<R>, LockInfo)> {
+        let wait = self.waits.get(&arrival)?;
+        let line = self.lines.get_mut(&wait.key)?;
+        let taken = (line.take((wait.waiter, arrival))?, line.lock().clone());
+        self.leave(arrival);
+        Some(taken)
     }
 
     pub(super) fn drain(&mut self) -> Vec<Boxed<R>> {
-        std::mem::take(&mut self.waiting).into_values().filter_map(|it| it.write).collect()
+        std::mem::take(self).lines.into_values().flat_map(Line::into_writes).collect()
     }
 
     /// Ends the turn of a job that leaves the shards.
     pub(super) fn leave(&mut self, arrival: u64) {
-        self.is_due |= self.waiting.remove(&arrival).is_some();
+        let Some(Wait { key, waiter, report_at, .. }) = self.waits.remove(&arrival) else { return };
+        if let Some(tick) = report_at {
+            self.unreported.remove(&(tick, arrival));
+        }
+        let line = self.lines.get_mut(&key).expect("each wait is in a line");
+        line.leave((waiter, arrival));
+        if line.is_empty() {
+            self.lines.remove(&key);
+        } else {
+            self.due.insert(key);
+        }
     }
 
-    /// Notes that entries were applied.
-    pub(super) fn applied(&mut self) {
-        self.is_due = !self.waiting.is_empty();
+    /// Notes that a proposal has ended, which may have changed the locks of its keys.
+    pub(super) fn executed(&mut self, chunk: &Chunk) {
+        let LockQueue { lines, due, .. } = self;
+        for step in steps(chunk).take_while(|_| !lines.is_empty()) {
+            match step.target() {
+                Target::Keys(keys) => {
+                    due.extend(keys.into_iter().filter(|it| lines.contains_key(*it)).cloned());
+                }
+                Target::Range(..) => due.extend(lines.keys().cloned()),
+            }
+        }
     }
 
     /// Whether a job has waited for a lock, and is being executed again.
     pub(super) fn has_turn(&self, arrival: u64) -> bool {
-        self.waiting.contains_key(&arrival)
+        self.waits.contains_key(&arrival)
     }
 
     pub(super) fn is_due(&self) -> bool {
-        self.is_due
+        !self.due.is_empty()
     }
 
     pub(super) fn len(&self) -> usize {
-        self.waiting.len()
+        self.waits.len()
     }
 }
 
@@ -285,11 +283,6 @@ fn patient_request(chunk: &Chunk) -> Option<&PessimisticLock> {
     }
 }
 
-/// Whether a waiter is a TiKV client, which names the region, and will meet a write conflict if the holder commits.
-fn retries_after_commit<R>(write: &RoutedWrite<R>) -> bool {
-    write.job.named.is_some() && patient_request(&write.chunk).is_some_and(|it| !it.takes_newest)
-}
-
 /// Whether a step usually leaves its keys without a lock.
 fn unlocks(step: &Step) -> bool {
     match step {
@@ -299,13 +292,6 @@ fn unlocks(step: &Step) -> bool {
     }
 }
 
-/// Returns a refusal with only the lock for which its request waits: another request may not need the other keys.
-fn first_error(refusal: &[Response]) -> Vec<Response> {
-    let mut refusal = refusal.to_vec();
-    if let [Response::Txn(response)] = &mut refusal[..]
-        && let TxnResponse::Failed(errors) = &mut **response
-    {
-        errors.truncate(1);
-    }
-    refusal
+fn refusal(error: KeyError) -> Vec<Response> {
+    vec![Response::Txn(Box::new(TxnResponse::Failed(vec![error])))]
 }

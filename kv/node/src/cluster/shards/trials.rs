@@ -207,7 +207,7 @@ fn may_change_nothing(view: &mut RoundView, chunk: &Chunk) -> bool {
     if let Step::Commit { keys, start_ts, .. }
     | Step::Rollback { keys, start_ts }
     | Step::PessimisticRollback { keys, start_ts, .. } = step
-        && keys.first().is_some_and(|key| view.locker(key) == Some(*start_ts))
+        && keys.first().and_then(|key| view.lock(key)).is_some_and(|it| it.start_ts == *start_ts)
     {
         return false;
     }

@@ -9,7 +9,6 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use engine::{Cf, Engine, View};
-use proto::txn::Timestamp;
 use txn::{Gaps, GapsMoment};
 
 use crate::raw::command::Chunk;
@@ -90,10 +89,10 @@ impl RoundView {
         hold_of(&value).map(|hold| hold.id)
     }
 
-    /// Returns the transaction that has locked a key; `None` also if only the disk could tell. A waiter is then executed
-    /// again, for which the applier reads the lock.
-    pub(super) fn locker(&mut self, key: &[u8]) -> Option<Timestamp> {
-        Some(txn::Reader::new(&**self.get().ok()?).cached_lock(key)?.start_ts)
+    /// Returns the lock of a key; `None` also if only the disk could tell. A waiter is then executed again, for which
+    /// the applier reads the lock.
+    pub(super) fn lock(&mut self, key: &[u8]) -> Option<txn::Lock> {
+        txn::Reader::new(&**self.get().ok()?).cached_lock(key)
     }
 
     /// Drops the view, since the round is over or more entries are applied.

@@ -274,6 +274,7 @@ impl<R> Writes<R> {
             }
             return self.tried(core, tag, None);
         };
+        self.locks.executed(&write.chunk);
         match result {
             // The entry wrote so much before it that nothing of it was executed, or a key is held.
             Ok(responses) if responses.is_empty() && !write.chunk.commands.is_empty() => {
@@ -398,11 +399,6 @@ impl<R> Writes<R> {
     pub(super) fn leader_changed(&mut self, regions: &Regions, region: RegionId) {
         self.pending_holds.note_unapplied(regions, region);
         self.collected.forget(region);
-    }
-
-    /// Notes that entries were applied.
-    pub(super) fn applied(&mut self) {
-        self.locks.applied();
     }
 
     pub(super) fn is_due(&self) -> bool {
