@@ -68,8 +68,10 @@ pub(super) struct Patience {
     pauses: u32,
     /// Whether the request waits in the queue of a store instead of being sent again and again.
     is_queued: bool,
-    /// Whether the next request waits although nobody has checked the holder.
-    is_trusting: bool,
+    /// Time in milliseconds for which the next request waits although nobody has checked the holder.
+    trust_ms: Option<u64>,
+    /// The holder of the last lock that it met.
+    holder: Option<Timestamp>,
     /// Time in milliseconds until a lock that it met expires.
     expires_ms: u64,
     /// Longest wait; `None` means [`WAIT_MAX`].
@@ -113,17 +115,23 @@ impl Patience {
         Patience { limit: Some(limit.max(WAIT_MIN)), ..self }
     }
 
-    /// Begins the wait without checking the holders, if these are the first locks that it meets and none has expired.
-    /// Most end within moments, and the store reports the wait itself. Returns whether it does so.
+    /// Waits without checking the holders, if no lock has expired, and they are either the first that it meets or have
+    /// changed hands since. Most end within moments, and the store reports the wait itself. Returns whether it does so.
     pub(super) fn trust(&mut self, errors: &[KeyError], now: Timestamp) -> bool {
-        let is_fresh =
-            |it: &KeyError| matches!(it, KeyError::Locked(lock) if !lock.is_expired(now));
-        self.is_trusting =
-            self.since.is_none() && !self.never_waits() && errors.iter().all(is_fresh);
-        if self.is_trusting {
-            self.since = Some(now);
-        }
-        self.is_trusting
+        let fresh_holder = |it: &KeyError| match it {
+            KeyError::Locked(lock) if !lock.is_expired(now) => Some(lock.start_ts),
+            _ => None,
+        };
+        let before = std::mem::replace(&mut self.holder, errors.first().and_then(fresh_holder));
+        let has_moved = before.zip(self.holder).is_some_and(|(old, new)| old != new);
+        self.trust_ms = match self.since {
+            _ if self.never_waits() || errors.iter().any(|it| fresh_holder(it).is_none()) => None,
+            None => Some(TRUST_MS),
+            Some(_) => has_moved.then_some(WAIT_KNOWN_MS),
+        };
+        // Beyond its limit, the check of the holder reports the timeout.
+        self.trust_ms = self.trust_ms.filter(|_| self.check(now).is_ok());
+        self.trust_ms.is_some()
     }
 
     /// Whether it has the least limit, which only lets a commit in progress finish.
@@ -136,10 +144,10 @@ impl Patience {
     /// have expired.
     pub(super) fn wait_ms(&mut self) -> u64 {
         let limit_ms = self.limit.unwrap_or(WAIT_MAX).as_millis() as u64;
-        match self.told {
-            None if self.is_trusting => TRUST_MS.min(limit_ms),
-            None => 0,
-            Some(_) => {
+        match (self.trust_ms, self.told) {
+            (Some(trust_ms), _) => trust_ms.min(limit_ms),
+            (None, None) => 0,
+            (None, Some(_)) => {
                 let pause_ms = self.next_pause().as_millis() as u64;
                 self.expires_ms.clamp(pause_ms, WAIT_KNOWN_MS).min(limit_ms)
             }

@@ -284,6 +284,7 @@ impl Transaction {
                 wait_ms: patience.wait_ms(),
                 takes_newest,
             };
+            let latest_ms = age_ms + request.wait_ms;
             match txns.step(request.into()).await? {
                 Response::Locked { for_update_ts, values } => break (for_update_ts, values),
                 Response::Values(values) if !takes_newest => break (for_update_ts, values),
@@ -294,6 +295,7 @@ impl Transaction {
                     if !std::mem::replace(&mut takes_newest, true) && on_newer == OnNewer::Retry {
                         errors.retain(|it| !is_newer_version(it));
                     }
+                    let age_ms = self.age().map_or(latest_ms, |age| age.as_millis() as u64);
                     // After a newer version, too, the next request is likely to meet a lock.
                     if !patience.trust(&errors, start_ts.after_ms(age_ms)) {
                         self.overcome(errors, &mut patience).await?;

@@ -342,3 +342,42 @@ async fn a_transaction_that_is_too_old_before_its_commit_fails_for_certain() {
         assert!(matches!(result, Err(Error::Conflict { .. })), "{commit:?}: {result:?}");
     }
 }
+
+/// A store in whose queue each request waits in vain, while the lock passes to another transaction.
+struct HotKey(Transactions, Arc<Process>, std::sync::Mutex<Vec<Write>>);
+
+impl Cluster for HotKey {
+    fn send(&self, request: Request) -> Pending<'_, tinykv_client::Result<Response>> {
+        let HotKey(others, process, steps) = self;
+        Box::pin(async move {
+            let Request::TxnWrite(step) = &request else { return process.send(request).await };
+            steps.lock().unwrap().push(step.clone());
+            let Write::PessimisticLock(lock) = step else { return process.send(request).await };
+            sleep_until(Instant::now() + Duration::from_millis(lock.wait_ms)).await;
+            let mut holder = others.begin_with(TxnOptions::default()).await?;
+            holder.get_for_update("a").await?;
+            let refusal = process.send(request).await;
+            holder.rollback().await.and(refusal)
+        })
+    }
+
+    fn sleep(&self, longest: Duration) -> Pending<'_, ()> {
+        self.1.sleep(longest)
+    }
+
+    fn spawn(&self, _: Pending<'static, ()>) {}
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_waiter_checks_no_holder_while_the_lock_changes_hands() {
+    let (others, process) = Stores::new().client(None);
+    let store = Arc::new(HotKey(others, process, Default::default()));
+    let mut txn = Transactions::new(store.clone()).begin_with(TxnOptions::default()).await.unwrap();
+    let begun = Instant::now();
+    let result = txn.get_for_update("a").await;
+    assert!(matches!(result, Err(Error::LockTimeout { .. })), "{result:?}");
+    assert_eq!(begun.elapsed().as_secs(), 10);
+    let steps = store.2.lock().unwrap();
+    assert!(steps.iter().all(|it| matches!(it, Write::PessimisticLock(_))), "{:?}", &steps[..4]);
+    assert!(steps.len() <= 12, "{}", steps.len());
+}
