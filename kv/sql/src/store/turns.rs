@@ -2,8 +2,10 @@
 //!
 //! A turn protects nothing, since the stores detect every conflict. It only tells a session that another one of this
 //! server is about to write or lock a key, which would otherwise cost it a failed request to find out.
+//!
+//! A holder that takes long loses the turn to the first waiter, whose key may well be free. The others stay: at the stores
+//! each would commit alone, and keep every later holder waiting in turn.
 
-use std::collections::hash_map::Entry;
 use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
 
@@ -13,14 +15,19 @@ use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
 /// The keys whose turn is taken. A holder can hand its waiters an `M` instead of the turn.
-pub(super) struct Turns<M>(Mutex<HashMap<Bytes, Queue<M>>>);
+pub(super) struct Turns<M>(Mutex<State<M>>);
+
+struct State<M> {
+    queues: HashMap<Bytes, Queue<M>>,
+    last_grant: Grant,
+}
+
+/// Identifies the time for which one holder has the turn of a key.
+pub(super) type Grant = u64;
 
 struct Queue<M> {
     waiters: VecDeque<(Ticket, oneshot::Sender<Woken<M>>)>,
-    /// The number of times that the turn has changed hands.
-    handovers: u64,
-    /// Whether the holder takes so long that nobody waits for it.
-    is_stalled: bool,
+    grant: Grant,
 }
 
 /// Describes a waiting statement, so that the holder of the turn can decide whether it may join a group.
@@ -41,74 +48,74 @@ pub(super) enum Woken<M> {
 /// The turns of one transaction. Dropping it passes each to its first waiter.
 pub(super) struct Held<M> {
     turns: Arc<Turns<M>>,
-    keys: Vec<Bytes>,
-}
-
-/// Result of [`Held::claim`].
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Claim {
-    Granted,
-    Busy,
-    /// Another has the turn, and is not worth waiting for.
-    Stalled,
+    keys: Vec<(Bytes, Grant)>,
 }
 
 impl<M> Default for Turns<M> {
     fn default() -> Turns<M> {
-        Turns(Mutex::default())
+        Turns(Mutex::new(State { queues: HashMap::new(), last_grant: 0 }))
     }
 }
 
 impl<M> Turns<M> {
-    /// Joins the queue of a key. Returns the receiver, which is closed if the holder stalls, and a mark for
-    /// [`Turns::check_progress`]. Closing the receiver leaves the queue.
+    /// Joins the queue of a key. Returns the receiver, and a mark for [`Turns::check_progress`]. Closing the receiver
+    /// leaves the queue.
     pub(super) fn join(
         self: &Arc<Turns<M>>,
         key: &Bytes,
         ticket: Ticket,
-    ) -> (oneshot::Receiver<Woken<M>>, u64) {
+    ) -> (oneshot::Receiver<Woken<M>>, Grant) {
         let (sender, receiver) = oneshot::channel();
-        let mut queues = self.0.lock();
-        let Some(queue) = queues.get_mut(key) else {
-            queues.insert(key.clone(), Queue::new());
-            drop(queues);
-            let held = Held { turns: self.clone(), keys: vec![key.clone()] };
-            drop(sender.send(Woken::Turn(held)));
-            return (receiver, 0);
-        };
-        if !queue.is_stalled {
+        let mut state = self.0.lock();
+        if let Some(queue) = state.queues.get_mut(key) {
             queue.waiters.push_back((ticket, sender));
+            return (receiver, queue.grant);
         }
-        (receiver, queue.handovers)
+        let grant = state.open(key);
+        drop(state);
+        drop(
+            sender
+                .send(Woken::Turn(Held { turns: self.clone(), keys: vec![(key.clone(), grant)] })),
+        );
+        (receiver, grant)
     }
 
-    /// Sends all waiters of a key away if its turn has not changed hands since a mark, which it advances.
-    pub(super) fn check_progress(&self, key: &Bytes, mark: &mut u64) {
-        if let Some(queue) = self.0.lock().get_mut(key)
-            && std::mem::replace(mark, queue.handovers) == queue.handovers
-        {
-            queue.is_stalled = true;
-            queue.waiters.clear();
-        }
+    /// Passes the turn of a key on if it has not changed hands since a mark, which it advances.
+    pub(super) fn check_progress(self: &Arc<Turns<M>>, key: &Bytes, mark: &mut Grant) {
+        self.pass_on(key, *mark);
+        *mark = self.0.lock().queues.get(key).map_or(*mark, |it| it.grant);
     }
 
-    /// Returns the next holder of a key, or frees the key.
-    fn successor(&self, key: &Bytes) -> Option<oneshot::Sender<Woken<M>>> {
-        let mut queues = self.0.lock();
-        let Entry::Occupied(mut entry) = queues.entry(key.clone()) else { return None };
-        let queue = entry.get_mut();
-        (queue.handovers, queue.is_stalled) = (queue.handovers + 1, false);
-        let next = queue.waiters.pop_front();
-        if next.is_none() {
-            entry.remove();
+    /// Gives the turn of a key to the next waiter, or frees it, unless the grant has ended already.
+    fn pass_on(self: &Arc<Turns<M>>, key: &Bytes, mut grant: Grant) {
+        loop {
+            let Some(next) = self.0.lock().successor(key, &mut grant) else { return };
+            let held = Held { turns: self.clone(), keys: vec![(key.clone(), grant)] };
+            // A waiter that has left returns the turn.
+            let Err(Woken::Turn(mut returned)) = next.send(Woken::Turn(held)) else { return };
+            returned.keys.clear();
         }
-        next.map(|(_, sender)| sender)
     }
 }
 
-impl<M> Queue<M> {
-    fn new() -> Queue<M> {
-        Queue { waiters: VecDeque::new(), handovers: 0, is_stalled: false }
+impl<M> State<M> {
+    /// Grants the turn of a free key.
+    fn open(&mut self, key: &Bytes) -> Grant {
+        self.last_grant += 1;
+        self.queues.insert(key.clone(), Queue { waiters: VecDeque::new(), grant: self.last_grant });
+        self.last_grant
+    }
+
+    /// Replaces a grant that is still valid by that of the next holder, which it returns.
+    fn successor(&mut self, key: &Bytes, grant: &mut Grant) -> Option<oneshot::Sender<Woken<M>>> {
+        let queue = self.queues.get_mut(key).filter(|it| it.grant == *grant)?;
+        let Some((_, next)) = queue.waiters.pop_front() else {
+            self.queues.remove(key);
+            return None;
+        };
+        self.last_grant += 1;
+        (queue.grant, *grant) = (self.last_grant, self.last_grant);
+        Some(next)
     }
 }
 
@@ -117,18 +124,15 @@ impl<M> Held<M> {
         Held { turns: turns.clone(), keys: Vec::new() }
     }
 
-    /// Takes the turn of a key if it is free.
-    pub(super) fn claim(&mut self, key: &Bytes) -> Claim {
-        if self.keys.contains(key) {
-            return Claim::Granted;
+    /// Takes the turn of a key. Returns `false` if another has it.
+    pub(super) fn claim(&mut self, key: &Bytes) -> bool {
+        if self.keys.iter().any(|(own, _)| own == key) {
+            return true;
         }
-        match self.turns.0.lock().entry(key.clone()) {
-            Entry::Occupied(entry) if entry.get().is_stalled => return Claim::Stalled,
-            Entry::Occupied(_) => return Claim::Busy,
-            Entry::Vacant(entry) => entry.insert(Queue::new()),
-        };
-        self.keys.push(key.clone());
-        Claim::Granted
+        let mut state = self.turns.0.lock();
+        let is_free = !state.queues.contains_key(key);
+        self.keys.extend(is_free.then(|| (key.clone(), state.open(key))));
+        is_free
     }
 
     pub(super) fn len(&self) -> usize {
@@ -137,13 +141,8 @@ impl<M> Held<M> {
 
     /// Keeps the first `len` turns, and passes each of the others to its next waiter.
     pub(super) fn truncate(&mut self, len: usize) {
-        for key in self.keys.drain(len.min(self.keys.len())..) {
-            while let Some(next) = self.turns.successor(&key) {
-                let held = Held { turns: self.turns.clone(), keys: vec![key.clone()] };
-                // A waiter that has left returns the turn.
-                let Err(Woken::Turn(mut returned)) = next.send(Woken::Turn(held)) else { break };
-                returned.keys.clear();
-            }
+        for (key, grant) in self.keys.drain(len.min(self.keys.len())..) {
+            self.turns.pass_on(&key, grant);
         }
     }
 
@@ -152,8 +151,10 @@ impl<M> Held<M> {
         &self,
         accepts: impl Fn(Ticket) -> bool,
     ) -> Option<oneshot::Sender<Woken<M>>> {
-        let mut queues = self.turns.0.lock();
-        let first = |key| queues.get_mut(key)?.waiters.pop_front_if(|it| accepts(it.0));
+        let queues = &mut self.turns.0.lock().queues;
+        let first = |(key, _): &(Bytes, Grant)| {
+            queues.get_mut(key)?.waiters.pop_front_if(|it| accepts(it.0))
+        };
         self.keys.iter().find_map(first).map(|(_, sender)| sender)
     }
 }

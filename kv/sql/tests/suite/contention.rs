@@ -194,6 +194,44 @@ fn a_waiter_can_be_killed_and_times_out() {
     assert_eq!(world.counters(), "11,0,0");
 }
 
+/// If all went to the stores, each would commit alone, and keep the next holder of the turn waiting.
+#[test]
+fn statements_still_share_a_commit_after_their_row_was_locked_for_long() {
+    let mut world = World::new();
+    execute(&mut world.other, "BEGIN; UPDATE t SET n = 100 WHERE id = 1").unwrap();
+    (0..40).for_each(|_| world.server.start(INCREMENT));
+    for _ in 0..4 {
+        world.server.rounds(20);
+        world.server.expire_timers();
+    }
+    execute(&mut world.other, "COMMIT").unwrap();
+    let before = world.prewrites();
+    assert_eq!(world.server.finish(), ["1 affected"; 40]);
+    assert_eq!(world.counters(), "140,0,0");
+    assert!(world.prewrites() - before <= 6, "{}", world.prewrites() - before);
+}
+
+#[test]
+fn the_wait_for_a_turn_counts_towards_the_lock_wait_timeout() {
+    let mut world = World::new();
+    execute(&mut world.other, "BEGIN; UPDATE t SET n = 100 WHERE id = 1").unwrap();
+    (0..20).for_each(|_| world.server.start(INCREMENT));
+    world.server.rounds(3);
+    let mut impatient = world.server.connect();
+    execute(&mut impatient, "SET innodb_lock_wait_timeout = 20").unwrap();
+    world.server.start_in(impatient, INCREMENT);
+    world.server.rounds(10);
+    world.stores.advance(20_000);
+    // The holder's lock would have expired.
+    execute(&mut world.other, "ROLLBACK; BEGIN; UPDATE t SET n = 100 WHERE id = 1").unwrap();
+    world.server.expire_timers();
+    world.server.rounds(30);
+    assert!(world.server.results()[20].is_some_and(|it| it.starts_with("error 1205")));
+    execute(&mut world.other, "COMMIT").unwrap();
+    world.server.finish();
+    assert_eq!(world.counters(), "120,0,0");
+}
+
 #[test]
 fn workers_of_a_queue_skip_the_rows_of_the_others_without_a_request() {
     const PICK: &str = "BEGIN; SELECT id FROM t ORDER BY id LIMIT 1 FOR UPDATE SKIP LOCKED";

@@ -28,7 +28,7 @@ use tokio::sync::oneshot;
 use super::{Isolation, Txn, TxnOptions, changed};
 use crate::error::{Kind, Result, error};
 use crate::store::guard::Stripe;
-use crate::store::turns::{Claim, Held, Ticket, Woken};
+use crate::store::turns::{Held, Ticket, Woken};
 use crate::store::{ATTEMPTS_MAX, Interrupt, Store};
 
 /// Maximum number of statements of a group.
@@ -47,8 +47,7 @@ const WAITS_MAX: usize = 3;
 /// Longest time that all guests of a group may take together.
 const GUESTS_TIME: Duration = Duration::from_millis(100);
 
-/// Longest wait for a turn that does not change hands. The statement then goes to the stores, which time lock waits and
-/// detect deadlocks.
+/// Longest time for which a holder keeps a turn that others wait for.
 const STALL_TIME: Duration = Duration::from_millis(200);
 
 /// Maximum number of remembered reads of a group, and bytes of each.
@@ -104,6 +103,8 @@ struct Member<'a> {
     /// The number of runs that have met a conflict.
     attempts: usize,
     waits_left: usize,
+    /// The time that it has spent in queues, which counts as waiting for a lock.
+    waited: Duration,
     /// The snapshot of its first run.
     began: Option<Timestamp>,
     /// The turns that it keeps for its next attempt.
@@ -130,6 +131,7 @@ impl Store {
             options,
             attempts: 0,
             waits_left: WAITS_MAX,
+            waited: Duration::ZERO,
             began: None,
             held: None,
             stripe: None,
@@ -161,7 +163,8 @@ impl Member<'_> {
     /// Begins a group of its own.
     fn host(&mut self) -> Result<Box<Group>> {
         let mut txn = Txn::begin(self.store, self.options.for_attempt(self.attempts))?;
-        let lock_wait = txn.options.lock_wait;
+        let lock_wait = txn.options.lock_wait.saturating_sub(self.waited);
+        txn.options.lock_wait = lock_wait;
         self.began.get_or_insert(txn.read_ts);
         txn.sharing = Some(Sharing {
             held: self.held.take().unwrap_or_else(|| Held::new(&self.store.turns)),
@@ -181,20 +184,24 @@ impl Member<'_> {
         let began = self.began.expect("it has run");
         let (mut receiver, mut mark) =
             turns.join(key, Ticket { began, is_optimistic: self.attempts == 0 });
+        let (since, mut slept) = (cluster.clock(), Duration::ZERO);
+        let elapsed = |slept| cluster.clock().zip(since).map_or(slept, |(now, since)| now - since);
+        let limit = self.options.lock_wait.saturating_sub(self.waited);
         let waited = self.options.interrupt.block_on(runtime, async {
-            loop {
+            while elapsed(slept) < limit {
                 tokio::select! {
                     biased;
                     woken = &mut receiver => return woken.ok(),
                     () = cluster.sleep(STALL_TIME) => turns.check_progress(key, &mut mark),
                 }
+                slept += STALL_TIME;
             }
+            None
         });
-        // A group that arrives with the interrupt must be handed on.
-        let woken = waited.or_else(|interrupted| {
-            receiver.close();
-            receiver.try_recv().map(Some).map_err(|_| interrupted)
-        });
+        self.waited += elapsed(slept);
+        // A group that arrives with the interrupt or the timeout must be handed on.
+        receiver.close();
+        let woken = receiver.try_recv().map(Some).or(waited);
         match woken? {
             Some(Woken::Handed(group)) => return Ok(group),
             Some(Woken::Turn(held)) => self.held = Some(held),
@@ -346,8 +353,7 @@ impl Watch {
 impl Sharing {
     /// Claims the turn of a key that the running statement will write or lock. Fails if it should wait for it.
     pub(super) fn claim(&mut self, key: &Bytes) -> Result<()> {
-        if self.held.len() < self.claims_end && self.held.claim(key) == Claim::Busy && self.may_wait
-        {
+        if self.held.len() < self.claims_end && !self.held.claim(key) && self.may_wait {
             self.busy = Some(key.clone());
             return Err(changed());
         }

@@ -11,7 +11,7 @@ use crate::error::{Kind, Result};
 use crate::store::buffer::{Buffer, ENTRY_BYTES, Entry};
 use crate::store::commit::all_keys;
 use crate::store::guard::STRIPES;
-use crate::store::turns::{Claim, Held};
+use crate::store::turns::Held;
 
 /// Maximum bytes of the locked rows that are remembered for later statements.
 const LOCKED_BYTES_MAX: usize = 64 << 10;
@@ -67,7 +67,7 @@ impl Txn {
         let is_own = self.has_locked(&key)?;
         let picks = self.picks.get_or_insert_with(|| Held::new(&self.store.picks));
         let picked = picks.len();
-        if !is_own && picked < PICKS_MAX && picks.claim(&key) != Claim::Granted {
+        if !is_own && picked < PICKS_MAX && !picks.claim(&key) {
             return Ok(false);
         }
         let (wait, mark) = (take(&mut self.options.lock_wait), self.further_locks.mark());
