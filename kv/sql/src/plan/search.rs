@@ -159,11 +159,11 @@ fn conjuncts(condition: &Expr) -> &[Expr] {
 /// Returns the column and the constant of an equation, if such constants have one order with the values of the column.
 fn equation(test: &Expr) -> Option<(&Expr, &Value)> {
     let Expr::Compare(Comparison::Eq, pair) = test else { return None };
-    let ([column @ Expr::Field(_), Expr::Constant(value)]
-    | [Expr::Constant(value), column @ Expr::Field(_)]) = &**pair
+    let ([column @ Expr::Field(_), constant] | [constant, column @ Expr::Field(_)]) = &**pair
     else {
         return None;
     };
+    let value = constant.as_constant().filter(|it| Type::of(it).has_keys_of(&constant.ty()))?;
     let types @ [own, other] = &[column.ty(), Type::of(value)];
     let is_exact = |it: &Type| it.is_number() && it.widened() != Type::Double;
     let has_order = types.iter().all(is_exact)

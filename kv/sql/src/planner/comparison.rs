@@ -4,6 +4,7 @@
 //! column of a date, a time or a year, it becomes the value that the column would store.
 
 use super::operand::{as_json, as_number, internal, read};
+use super::parameter::spelled;
 use super::zone::stored_timestamp;
 use super::{collation, folding};
 use crate::datum::{Context, Type, Value};
@@ -300,6 +301,11 @@ fn adapt(expr: Expr, other: &Expr) -> Result<Expr> {
                 .is_some_and(|it| matches!(ty.store(it), (Value::Int(1..), None))) =>
         {
             expr.cast(&ty)
+        }
+        _ if ty.is_number()
+            && let Some(text) = spelled(&expr) =>
+        {
+            adapt(Expr::Constant(text), other)?
         }
         // A double could not tell large integers apart, and drivers often send ids as text.
         Some(text @ Value::Text(..))

@@ -84,6 +84,12 @@ impl Planner<'_> {
             }),
             parameter => Ok(match self.operand(parameter)? {
                 Expr::Constant(text @ Value::Text(..)) => converted(text, ty),
+                bytes
+                    if (ty.is_number() || ty.is_temporal())
+                        && let Some(text) = spelled(&bytes) =>
+                {
+                    converted(text, ty)
+                }
                 other => other,
             }),
         }
@@ -93,7 +99,7 @@ impl Planner<'_> {
     fn has_bound_text(&self, source: &ast::Expr) -> bool {
         match source {
             ast::Expr::Parameter(at, Origin::Client) => {
-                matches!(self.environment.parameters.get(*at), Some(Value::Text(..)))
+                self.environment.parameters.get(*at).is_some_and(Value::is_string)
             }
             ast::Expr::Arithmetic(_, pair) => {
                 pair.iter().rev().all(is_open)
@@ -110,6 +116,14 @@ fn is_open(source: &ast::Expr) -> bool {
         ast::Expr::Parameter(_, origin) => *origin == Origin::Client,
         ast::Expr::Arithmetic(_, pair) => pair.iter().rev().all(is_open),
         _ => false,
+    }
+}
+
+/// Returns constant bytes as text, unless they are a hexadecimal literal.
+pub(super) fn spelled(expr: &Expr) -> Option<Value> {
+    match (expr, expr.as_constant()?) {
+        (Expr::Collate(..), bytes @ Value::Bytes(_)) => Some(bytes.to_text().into_owned().into()),
+        _ => None,
     }
 }
 

@@ -1,7 +1,7 @@
 //! Generated statements with thousands of items: the time for a row does not grow with their number.
 
 use rand::prelude::*;
-use sql::Session;
+use sql::{Rows, Script, Session, Value};
 
 use crate::cluster::{Stores, execute, run};
 
@@ -52,6 +52,25 @@ fn a_search_tree_has_the_value_of_its_branches() {
             assert!(plan(&mut session, &tree).contains(&format!("t.{column} <= ")), "{tree}");
         }
     }
+}
+
+#[test]
+fn branches_with_bound_binary_keys_are_searched() {
+    let mut session = Stores::new(1000).connect();
+    let script = "CREATE TABLE t (id BINARY(2)); INSERT INTO t VALUES ('17'), ('99')";
+    execute(&mut session, script).unwrap();
+    let query = format!("SELECT CASE id {} END FROM t", "WHEN ? THEN 1 ".repeat(40));
+    let keys: Vec<Value> =
+        (10..50).map(|it| Value::Bytes(it.to_string().into_bytes().into())).collect();
+    let [rows, plan] = ["", "EXPLAIN "].map(|prefix| {
+        let text = format!("{prefix}{query}");
+        let (parsed, mut rows) =
+            (Script::new(text.as_bytes()).unwrap().only_statement().unwrap(), Rows::default());
+        session.execute(&parsed, &keys, &mut rows).unwrap();
+        rows.rows
+    });
+    assert_eq!(rows, [[Value::Int(1)], [Value::Null]]);
+    assert!(format!("{plan:?}").contains("t.id <= "), "{plan:?}");
 }
 
 #[test]
