@@ -387,6 +387,22 @@ fn a_join_compares_a_row_only_with_those_that_its_other_conditions_leave() {
 }
 
 #[test]
+fn a_join_reports_no_fault_of_a_row_that_its_key_rejects() {
+    let mut session = Stores::new(100).connect();
+    let script = "CREATE TABLE a (id INT PRIMARY KEY, kind INT); CREATE TABLE copy (id INT); \
+                  CREATE TABLE b (id INT PRIMARY KEY, kind INT, text VARCHAR(9), u INT UNSIGNED); \
+                  INSERT INTO a VALUES (1, 1), (2, 1); INSERT INTO b VALUES (7, 1, '1', 6), (8, 2, 'abc', 0)";
+    execute(&mut session, script).unwrap();
+    for condition in ["b.text = a.id", "b.u - 5 = a.id + 0.0", "b.u - 5 <=> a.id"] {
+        let join = format!("a LEFT JOIN b ON b.kind = a.kind AND {condition}");
+        let script = format!(
+            "DELETE FROM copy; INSERT INTO copy SELECT b.id FROM {join}; SELECT * FROM copy"
+        );
+        assert_eq!(run(&mut session, &script), "7\nNULL", "{condition}");
+    }
+}
+
+#[test]
 fn a_long_list_still_filters_the_rows_of_a_lookup() {
     let mut shop = Shop::new(Options::default());
     let list = Vec::from_iter((1..=400).map(|it| (2 * it).to_string())).join(",");

@@ -2,7 +2,7 @@
 //! table, or begins with lookups that may give way to such a table.
 
 use super::{Join, Relation, Unplanned};
-use crate::datum::Type;
+use crate::datum::{Context, Type};
 use crate::plan::{Bounds, Expr, Hash, Operator, Plan, Scan, Slot, TableRef, cannot_fail};
 use crate::planner::Environment;
 use crate::planner::access::{self, Wanted};
@@ -69,10 +69,11 @@ impl Conditions {
         // Equal numbers are equal as doubles, and the conditions are still checked afterwards.
         let numbers = sides()
             .filter(|sides| !have_same_keys(*sides) && sides.iter().all(|it| it.ty().is_number()));
-        keys.extend(numbers.map(|sides| sides.map(|it| it.clone().cast(&Type::Double))));
+        let numbers = further_keys(&keys, numbers);
+        keys.extend(numbers.into_iter().map(|sides| sides.map(|it| it.cast(&Type::Double))));
         let strict = keys.len();
         let null_safe = self.all.iter().filter_map(|it| null_safe_sides_of(it, &self.own));
-        keys.extend(null_safe.filter(|it| have_same_keys(*it)).map(|it| it.map(Expr::clone)));
+        keys.extend(further_keys(&keys, null_safe.filter(|it| have_same_keys(*it))));
         let (build, probe) = keys.into_iter().map(<(Expr, Expr)>::from).unzip();
         let kept = self.own.clone();
         Hash {
@@ -255,6 +256,22 @@ fn own_first<'e>([a, b]: &'e [Expr; 2], own: &[Slot]) -> Option<[&'e Expr; 2]> {
     };
     let sides = [[a, b], [b, a]].into_iter().find(|it| reads(it[0], true) && reads(it[1], false));
     sides.filter(|_| !a.is_volatile() && !b.is_volatile())
+}
+
+/// Returns the candidates that may join some hash keys. A key is computed for all rows, so it must not report a fault of one
+/// that the other keys reject.
+fn further_keys<'e>(
+    keys: &[[Expr; 2]],
+    candidates: impl Iterator<Item = [&'e Expr; 2]>,
+) -> Vec<[Expr; 2]> {
+    let key = |side: &Expr| match side {
+        _ if keys.is_empty() || cannot_fail(side) => Some(side.clone()),
+        Expr::Read(text, Context::Real | Context::UncheckedReal, ty) if cannot_fail(text) => {
+            Some(Expr::Read(text.clone(), Context::UncheckedReal, ty.clone()))
+        }
+        _ => None,
+    };
+    candidates.filter_map(|[own, other]| Some([key(own)?, key(other)?])).collect()
 }
 
 /// Whether two operands are equal exactly if their keys are.
