@@ -12,6 +12,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
+use bytes::Bytes;
 use proto::scheduler::{Timestamp, WaitFor};
 
 /// Time in milliseconds after which a wait is forgotten unless it is repeated.
@@ -20,8 +21,8 @@ const WAIT_MS: u64 = 3000;
 /// Wait-for graph of transactions.
 #[derive(Debug, Default)]
 pub(crate) struct Waits {
-    /// By waiter and holder: the wait, and when it is forgotten.
-    waits: BTreeMap<(Timestamp, Timestamp), (WaitFor, u64)>,
+    /// By waiter and key: the wait, and when it is forgotten. A new holder replaces the former one.
+    waits: BTreeMap<(Timestamp, Bytes), (WaitFor, u64)>,
     /// When forgotten waits are removed next. That visits all of them.
     sweep_ms: u64,
 }
@@ -36,7 +37,7 @@ impl Waits {
         }
         let cycle = self.path(wait.holder, wait.waiter, now_ms);
         if cycle.is_none() {
-            self.waits.insert((wait.waiter, wait.holder), (wait, now_ms + WAIT_MS));
+            self.waits.insert((wait.waiter, wait.key.clone()), (wait, now_ms + WAIT_MS));
         }
         cycle
     }
@@ -57,8 +58,8 @@ impl Waits {
                 path.reverse();
                 return Some(path);
             }
-            let own = self.waits.range((waiter, Timestamp(0))..=(waiter, Timestamp(u64::MAX)));
-            for ((_, holder), (wait, end)) in own {
+            let own = self.waits.range((waiter, Bytes::new())..).take_while(|it| it.0.0 == waiter);
+            for (_, (wait @ WaitFor { holder, .. }, end)) in own {
                 if *end > now_ms && *holder != from && !reached_by.contains_key(holder) {
                     reached_by.insert(*holder, wait);
                     queue.push_back(*holder);
@@ -88,6 +89,16 @@ mod tests {
         assert_eq!(waits.add(wait(30, 10, "c"), 0), Some(cycle));
         // The victim does not wait, so no other transaction is in a cycle.
         assert_eq!(waits.add(wait(40, 30, "d"), 0), None);
+    }
+
+    /// The first holder has released the lock with a failed statement, and goes on.
+    #[test]
+    fn a_former_holder_is_no_longer_waited_for() {
+        let mut waits = Waits::default();
+        assert_eq!(waits.add(wait(1, 2, "a"), 0), None);
+        assert_eq!(waits.add(wait(1, 3, "a"), 0), None);
+        assert_eq!(waits.add(wait(2, 1, "b"), 0), None);
+        assert_eq!(waits.add(wait(3, 1, "b"), 0), Some(vec![wait(1, 3, "a")]));
     }
 
     #[test]
