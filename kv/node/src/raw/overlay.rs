@@ -275,21 +275,28 @@ impl View for Overlaid {
     fn walk(&self, walk: Walk, visitor: &mut Visitor<'_>) -> engine::Result<bool> {
         let (index, cf, direction) = (&*self.index, walk.cf, walk.direction);
         let keys = (&walk.range.start[..], walk.range.end.as_deref());
-        let mut own = index.alive(&index.copies, cf, keys, direction).peekable();
-        let mut pass = |key: &[u8], value: &[u8]| visitor.skips(key) || visitor.visit(key, value);
+        let mut own = direction.walk(index.written(&index.copies, cf, keys)).peekable();
+        let mut pass = |key: &[u8], value: Option<&[u8]>| {
+            value.is_none_or(|value| visitor.skips(key) || visitor.visit(key, value))
+        };
         let mut merge = |key: &[u8], value: &[u8]| {
-            let is_first = |(own, _): &(&Bytes, &Bytes)| match direction {
+            let is_first = |(own, _): &(&Bytes, _)| match direction {
                 Direction::Forward => own[..] <= *key,
                 Direction::Backward => own[..] >= *key,
             };
-            let goes_on = std::iter::from_fn(|| own.next_if(is_first)).all(|it| pass(it.0, it.1))
-                && (index.get(&index.copies, cf, key).is_some() || pass(key, value));
-            if goes_on { Next::Pair } else { Next::Stop }
+            let mut is_hidden = index.is_in_range_after(None, cf, key);
+            while let Some((written, value)) = own.next_if(is_first) {
+                is_hidden |= written == key;
+                if !pass(written, value.map(|it| &it[..])) {
+                    return Next::Stop;
+                }
+            }
+            if is_hidden || pass(key, Some(value)) { Next::Pair } else { Next::Stop }
         };
         let mut merged = Visitor::new(&mut merge);
         let is_whole = self.below.walk(walk, &mut merged)?;
         if is_whole && !merged.has_stopped() {
-            _ = own.all(|(key, value)| pass(key, value));
+            _ = own.all(|(key, value)| pass(key, value.map(|it| &it[..])));
         }
         Ok(is_whole)
     }
