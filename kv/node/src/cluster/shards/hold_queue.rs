@@ -6,8 +6,10 @@
 //! Waiting causes no deadlock: a chunk takes all its keys of a region at once, and waits only while it keeps none of a later
 //! region. After a merge that region may be the same one, so a taker for whose holds a request
 //! here waits passes the queue.
+//!
+//! Only the requests at the front of their lines are looked up in the engine, so a turn costs the same however many wait.
 
-use std::collections::{BTreeMap, BTreeSet, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use mark::mark;
 use proto::peer::RegionId;
@@ -24,6 +26,11 @@ use crate::raw::span::for_keys;
 pub(super) struct HoldQueue<R> {
     /// By the arrival of the job.
     turns: BTreeMap<u64, Turn<R>>,
+    lines: HashMap<Key, Line>,
+    /// The arrivals of the takers, by their atomic chunks.
+    takers: BTreeSet<(HoldId, u64)>,
+    /// All waiting requests that are behind no other, and some that are.
+    front: BTreeSet<u64>,
     /// Whether a hold or a turn may have ended since the last look.
     is_due: bool,
 }
@@ -32,9 +39,17 @@ pub(super) struct HoldQueue<R> {
 struct Turn<R> {
     /// The engine's keys that the request needs.
     keys: Vec<Key>,
-    is_taker: bool,
+    taker: Option<HoldId>,
     /// `None` while the request is being executed again.
     waiter: Option<Waiter<R>>,
+}
+
+/// The arrivals of the requests that need a key.
+#[derive(Debug, Default)]
+struct Line {
+    all: BTreeSet<u64>,
+    /// Those that keep every later one waiting: takers, and requests that wait themselves.
+    blocking: BTreeSet<u64>,
 }
 
 /// A request that waits.
@@ -46,7 +61,8 @@ pub(super) enum Waiter<R> {
 
 impl<R> Default for HoldQueue<R> {
     fn default() -> HoldQueue<R> {
-        HoldQueue { turns: BTreeMap::new(), is_due: false }
+        let (turns, lines, takers, front) = Default::default();
+        HoldQueue { turns, lines, takers, front, is_due: false }
     }
 }
 
@@ -55,10 +71,18 @@ impl<R> HoldQueue<R> {
     pub(super) fn wait(&mut self, held: Key, waiter: Waiter<R>) {
         mark!("a request waits for a key that is held");
         let (arrival, chunk) = waiter.request();
-        let (mut keys, is_taker) = (keys_of(chunk), taker(chunk).is_some());
+        let (mut keys, taker) = (keys_of(chunk), taker(chunk));
         // A range names no keys.
         keys.push(held);
-        self.turns.insert(arrival, Turn { keys, is_taker, waiter: Some(waiter) });
+        self.leave(arrival);
+        for key in &keys {
+            let line = self.lines.entry(key.clone()).or_default();
+            line.all.insert(arrival);
+            line.blocking.insert(arrival);
+        }
+        self.takers.extend(taker.map(|id| (id, arrival)));
+        self.front.insert(arrival);
+        self.turns.insert(arrival, Turn { keys, taker, waiter: Some(waiter) });
         self.is_due = true;
     }
 
@@ -70,8 +94,7 @@ impl<R> HoldQueue<R> {
         {
             return None;
         }
-        let keys: HashSet<Key> = keys_of(&write.chunk).into_iter().collect();
-        self.turns.values().flat_map(|turn| &turn.keys).find(|key| keys.contains(*key)).cloned()
+        keys_of(&write.chunk).into_iter().find(|key| self.lines.contains_key(key))
     }
 
     /// Takes the requests whose turn it is.
@@ -79,29 +102,67 @@ impl<R> HoldQueue<R> {
         if !std::mem::take(&mut self.is_due) {
             return Vec::new();
         }
-        // Keys that no later request may use, and those that no later taker may.
-        let (mut closed, mut used) = (HashSet::new(), HashSet::new());
-        let mut released = Vec::new();
-        let waiters = self.turns.values().filter_map(|turn| turn.waiter.as_ref());
-        let awaited: BTreeSet<HoldId> =
-            waiters.filter_map(|it| view.holder(it.request().1)).collect();
-        for Turn { keys, is_taker, waiter } in self.turns.values_mut() {
-            let is_behind =
-                keys.iter().any(|key| closed.contains(key) || *is_taker && used.contains(key));
-            released.extend(waiter.take_if(|it| {
-                let chunk = it.request().1;
-                let may_pass = taker(chunk).is_some_and(|id| awaited.contains(&id));
-                (!is_behind || may_pass) && view.held_key(chunk).is_none()
-            }));
-            let claimed = if *is_taker || waiter.is_some() { &mut closed } else { &mut used };
-            claimed.extend(keys.iter());
+        let (mut released, mut held_up, mut awaited) = (Vec::new(), Vec::new(), BTreeSet::new());
+        while let Some(arrival) = self.front.pop_first() {
+            let turn = &self.turns[&arrival];
+            let Some(waiter) = &turn.waiter else { continue };
+            let may_pass = turn.taker.is_some_and(|id| awaited.contains(&id));
+            if !may_pass && self.is_behind(arrival, turn) {
+                continue;
+            }
+            let Some(key) = view.held_key(waiter.request().1) else {
+                released.extend(self.take(arrival));
+                continue;
+            };
+            held_up.push(arrival);
+            if let Some(holder) = view.holder(&key).filter(|it| awaited.insert(*it)) {
+                let passing: Vec<u64> = self.takers_of(holder).collect();
+                self.front.extend(passing);
+            }
         }
+        self.front.extend(held_up);
         released
+    }
+
+    fn is_behind(&self, arrival: u64, turn: &Turn<R>) -> bool {
+        turn.keys.iter().map(|key| &self.lines[key]).any(|line| {
+            let others = if turn.taker.is_some() { &line.all } else { &line.blocking };
+            others.first().is_some_and(|first| *first < arrival)
+        })
+    }
+
+    fn takers_of(&self, id: HoldId) -> impl Iterator<Item = u64> {
+        self.takers.range((id, 0)..=(id, u64::MAX)).map(|(_, arrival)| *arrival)
+    }
+
+    /// Takes a waiting request, which keeps its place until it leaves.
+    fn take(&mut self, arrival: u64) -> Option<Waiter<R>> {
+        let turn = self.turns.get_mut(&arrival)?;
+        for key in turn.keys.iter().filter(|_| turn.taker.is_none()) {
+            let line = self.lines.get_mut(key).expect("a turn is in its lines");
+            line.blocking.remove(&arrival);
+            self.front.extend(line.blocking.first());
+        }
+        turn.waiter.take()
     }
 
     /// Ends the turn of a job that leaves the shards.
     pub(super) fn leave(&mut self, arrival: u64) {
-        self.is_due |= self.turns.remove(&arrival).is_some();
+        let Some(Turn { keys, taker, .. }) = self.turns.remove(&arrival) else { return };
+        for key in keys {
+            let Some(line) = self.lines.get_mut(&key) else { continue };
+            line.all.remove(&arrival);
+            line.blocking.remove(&arrival);
+            self.front.extend(line.blocking.first());
+            if line.all.is_empty() {
+                self.lines.remove(&key);
+            }
+        }
+        if let Some(id) = taker {
+            self.takers.remove(&(id, arrival));
+        }
+        self.front.remove(&arrival);
+        self.is_due = true;
     }
 
     pub(super) fn leave_reader(&mut self, reader: &Reader<R>) {
@@ -117,8 +178,8 @@ impl<R> HoldQueue<R> {
         if !matches!(step.action, HoldAction::Settle { .. }) {
             return Vec::new();
         }
-        let is_own = |waiter: &mut Waiter<R>| taker(waiter.request().1) == Some(step.id);
-        self.turns.values_mut().filter_map(|turn| turn.waiter.take_if(is_own)).collect()
+        let own: Vec<u64> = self.takers_of(step.id).collect();
+        own.into_iter().filter_map(|arrival| self.take(arrival)).collect()
     }
 
     /// Takes the requests that would miss their deadline.
@@ -128,7 +189,7 @@ impl<R> HoldQueue<R> {
     }
 
     pub(super) fn drain(&mut self) -> Vec<Waiter<R>> {
-        std::mem::take(&mut self.turns).into_values().filter_map(|turn| turn.waiter).collect()
+        std::mem::take(self).turns.into_values().filter_map(|turn| turn.waiter).collect()
     }
 
     /// Notes that entries were applied.

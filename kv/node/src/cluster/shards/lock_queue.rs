@@ -164,7 +164,7 @@ impl<R> LockQueue<R> {
 
     fn report_later(&mut self, arrival: u64, ticks: u64) {
         let wait = self.waits.get_mut(&arrival).expect("all in a line wait");
-        let tick = *wait.report_at.insert(if wait.is_first_lock { ticks + 1 } else { 0 });
+        let tick = *wait.report_at.insert(ticks + u64::from(wait.is_first_lock));
         self.unreported.insert((tick, arrival));
     }
 

@@ -1,6 +1,6 @@
 //! Holds that may be in a log and not applied yet: [`PendingHolds`].
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use proto::peer::RegionId;
 use raft::Index;
@@ -13,6 +13,7 @@ use crate::raw::command::Chunk;
 pub(super) struct PendingHolds {
     /// The regions of the steps in flight, by tag.
     steps: BTreeMap<u64, RegionId>,
+    by_region: BTreeSet<(RegionId, u64)>,
     /// The last entry of each led region that may be a step with an unknown outcome, such as one of an earlier leader.
     unknown: BTreeMap<RegionId, Index>,
 }
@@ -22,12 +23,15 @@ impl PendingHolds {
     pub(super) fn proposes(&mut self, tag: u64, chunk: &Chunk, region: RegionId) {
         if chunk.step().is_some_and(|step| step.typed().is_none()) {
             self.steps.insert(tag, region);
+            self.by_region.insert((region, tag));
         }
     }
 
     /// Takes note of the answer to a proposal.
     pub(super) fn ended(&mut self, regions: &Regions, tag: u64, is_known: bool) {
-        if let Some(region) = self.steps.remove(&tag).filter(|_| !is_known) {
+        let Some(region) = self.steps.remove(&tag) else { return };
+        self.by_region.remove(&(region, tag));
+        if !is_known {
             self.note_unapplied(regions, region);
         }
     }
@@ -44,7 +48,7 @@ impl PendingHolds {
     /// Whether a hold may be applied before the next entry of a region. A new leader may propose before its election is
     /// reported, so its inherited entries are asked for here.
     pub(super) fn may_be_in_log(&self, regions: &Regions, region: RegionId) -> bool {
-        self.steps.values().any(|its| *its == region)
+        self.by_region.range((region, 0)..=(region, u64::MAX)).next().is_some()
             || regions.status(region).is_some_and(|it| it.applied.term < it.term)
             || self.unknown.get(&region).is_some_and(|last| regions.readable_index(region) < *last)
     }

@@ -82,10 +82,9 @@ impl RoundView {
         held_key(self.holds()?, chunk).ok()?
     }
 
-    /// Returns the atomic chunk for whose hold another one has to wait.
-    pub(super) fn holder(&mut self, chunk: &Chunk) -> Option<HoldId> {
-        let (cf, key) = self.held_key(chunk)?;
-        let value = self.get().ok()?.get(cf, &key).ok()??;
+    /// Returns the atomic chunk that holds an engine's key.
+    pub(super) fn holder(&mut self, (cf, key): &Key) -> Option<HoldId> {
+        let value = self.get().ok()?.get(*cf, key).ok()??;
         hold_of(&value).map(|hold| hold.id)
     }
 

@@ -4,11 +4,12 @@
 //! stamp is checked when it is proposed. If a write of its key is in the log and not applied yet, the chunk waits for
 //! the outcome, and later writes of the key wait behind it.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, btree_map};
 
 use proto::outcome::Response;
 
 use super::commit_ts::Leadership;
+use crate::cluster::job::RoutedWrite;
 use crate::raw::command::Chunk;
 use crate::raw::hold::{Key, Stamp};
 use crate::raw::watch::{Watches, guards, involves_watches, written_keys};
@@ -21,6 +22,10 @@ pub(super) struct Watching {
     proposed: BTreeMap<u64, Leadership>,
     /// The keys on whose stamps the waiting writes depend.
     blocked_keys: BTreeSet<Key>,
+    /// The number of writes in flight of each key. It covers the proposals below the tag `uncounted`, and catches up only
+    /// when a chunk depends on a stamp, so that other writes cost nothing here.
+    in_flight: BTreeMap<Key, usize>,
+    uncounted: u64,
 }
 
 /// Decision about a write.
@@ -35,29 +40,54 @@ pub(super) enum Verdict {
 }
 
 impl Watching {
-    /// Decides about a write, given the chunks in flight. `led` is present if the chunk involves watches, and then
+    /// Decides about a write, given those in flight by their tags. `led` is present if the chunk involves watches, and then
     /// tells the leadership of its region.
-    pub(super) fn check<'a>(
+    pub(super) fn check<R>(
         &mut self,
-        arrival: u64,
-        chunk: &Chunk,
+        write: &RoutedWrite<R>,
         led: Option<Option<Leadership>>,
-        mut proposed: impl Iterator<Item = &'a Chunk>,
+        proposed: &BTreeMap<u64, Box<RoutedWrite<R>>>,
     ) -> Verdict {
+        let (arrival, chunk) = (write.job.arrival, &*write.chunk);
         let mut must_wait = writes_any(chunk, &self.blocked_keys);
         if let Some(led) = led {
             let Some(leadership) = led else { return Verdict::NotLeader };
             if !self.table.admits(chunk, leadership) {
                 return Verdict::Abort;
             }
-            let keys: BTreeSet<Key> = guards(chunk).map(|(key, _)| key.clone()).collect();
-            must_wait |= !keys.is_empty() && proposed.any(|other| writes_any(other, &keys));
+            for (key, _) in guards(chunk) {
+                self.count(proposed);
+                must_wait |= self.in_flight.contains_key(key);
+            }
             match must_wait {
-                true => self.blocked_keys.extend(keys),
+                true => self.blocked_keys.extend(guards(chunk).map(|(key, _)| key.clone())),
                 false => drop(self.proposed.insert(arrival, leadership)),
             }
         }
         if must_wait { Verdict::Wait } else { Verdict::Propose }
+    }
+
+    fn count<R>(&mut self, proposed: &BTreeMap<u64, Box<RoutedWrite<R>>>) {
+        for (tag, write) in proposed.range(self.uncounted..) {
+            for command in &write.chunk.commands {
+                written_keys(command, &mut |key| *self.in_flight.entry(key).or_default() += 1);
+            }
+            self.uncounted = tag + 1;
+        }
+    }
+
+    /// Takes note that a proposal is no longer in flight.
+    pub(super) fn uncount(&mut self, tag: u64, chunk: &Chunk) {
+        for command in chunk.commands.iter().take_while(|_| tag < self.uncounted) {
+            written_keys(command, &mut |key| {
+                if let btree_map::Entry::Occupied(mut writes) = self.in_flight.entry(key) {
+                    *writes.get_mut() -= 1;
+                    if *writes.get() == 0 {
+                        writes.remove();
+                    }
+                }
+            });
+        }
     }
 
     /// Takes note of the responses to a proposal, and puts stamps into those of requests to watch.

@@ -88,8 +88,7 @@ impl<R> Writes<R> {
         }
         let region = write.target.region;
         let led = involves_watches(&write.chunk).then(|| leadership(&core.regions, region));
-        let proposed = self.proposed.values().map(|it| &*it.chunk);
-        match self.watching.check(write.job.arrival, &write.chunk, led, proposed) {
+        match self.watching.check(&write, led, &self.proposed) {
             Verdict::Propose => self.try_or_propose(core, write),
             Verdict::Wait => self.blocked.push(write),
             Verdict::Abort => {
@@ -275,6 +274,7 @@ impl<R> Writes<R> {
             return self.tried(core, tag, None);
         };
         self.locks.executed(&write.chunk);
+        self.watching.uncount(tag, &write.chunk);
         match result {
             // The entry wrote so much before it that nothing of it was executed, or a key is held.
             Ok(responses) if responses.is_empty() && !write.chunk.commands.is_empty() => {
@@ -375,8 +375,9 @@ impl<R> Writes<R> {
     /// Answers the proposed writes with an error, although they may still be applied. Deferred locks and trials are
     /// routed again, so that they are not proposed without a new admission.
     pub(super) fn give_up(&mut self, core: &mut Core<R>, error: &RequestError) {
-        for write in std::mem::take(&mut self.proposed).into_values() {
+        for (tag, write) in std::mem::take(&mut self.proposed) {
             mark!("a proposed write is given up");
+            self.watching.uncount(tag, &write.chunk);
             self.watching.ended(write.job.arrival, Some(&write.chunk));
             self.end(core, Event::Done(write.job, Err(error.clone())));
         }
