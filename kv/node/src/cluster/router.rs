@@ -11,7 +11,7 @@
 //! |---|---|
 //! | a timestamp that shows that its own were issued | [`timestamps`] |
 //! | its turn among the parts of a request over many regions | [`backlog`] |
-//! | a leader, or the region of a key | [`parking`] |
+//! | a leader, also for an atomic chunk during an [outage](outages), or the region of a key | [`parking`] |
 //! | the answer of another store | [`questions`] |
 //! | its parts | [`wholes`], [`atomic`], [`pages`], [`tracked`] |
 //! | an earlier atomic chunk with one of its keys | [`groups`] |
@@ -23,6 +23,7 @@ mod atomic;
 mod backlog;
 mod gathers;
 mod groups;
+mod outages;
 mod pages;
 mod parking;
 mod places;
@@ -53,6 +54,7 @@ use proto::txn::Timestamp;
 use self::backlog::{Backlog, Part};
 use self::gathers::Gathers;
 use self::groups::Groups;
+use self::outages::Outages;
 use self::parking::Parking;
 use self::questions::Questions;
 use self::timestamps::Issued;
@@ -94,6 +96,7 @@ pub(super) struct Router<R> {
     questions: Questions<R>,
     wholes: Wholes<R>,
     groups: Groups<R>,
+    outages: Outages,
     tickets: Tickets,
     gathers: Gathers<R>,
     /// Jobs whose read task runs and comes back here, by arrival.
@@ -133,6 +136,7 @@ impl<R> Router<R> {
             questions: Questions::new(options.life),
             wholes: Wholes::default(),
             groups: Groups::default(),
+            outages: Outages::default(),
             tickets: Tickets::default(),
             gathers: Gathers::default(),
             reading: BTreeMap::new(),
@@ -212,6 +216,7 @@ impl<R> Router<R> {
         self.backlog.tick();
         self.topology.tick(regions, now);
         self.expire_questions();
+        self.restart_stalled(regions);
         self.send_unsent();
         for keys in self.topology.keys_to_locate(regions, &self.parking) {
             self.locate(&keys);
@@ -459,6 +464,7 @@ impl<R> Router<R> {
                     let next = chunk.steps_done(outcomes, &mut self.topology, self.now);
                     self.continue_atomic(whole, caller, (chunk, next));
                 }
+                Some(Joined::Abandoned(id, undoing)) => self.release(id, undoing),
                 Some(Joined::Page(caller, mut page, outcomes)) => match page.absorb(outcomes) {
                     Some(outcome) => self.finish(caller.origin, outcome),
                     None => self.read_page(whole, caller, page),

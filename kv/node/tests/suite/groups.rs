@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use engine::Cf;
+use proto::peer::RegionId;
 use raft::ReadMode;
 use tinykv_node::{
     Chunk, Command, Condition, Expiry, Failure, Outcome, Read, Request, Response, Write,
@@ -25,13 +26,19 @@ fn counts(count: i64) -> Outcome {
     Ok(vec![Response::Integer(count); 2])
 }
 
-/// Submits all chunks to store 1 in one round. Returns their outcomes, and the number of raft entries proposed.
-fn together(chunks: Vec<Chunk>) -> (Vec<Outcome>, u64) {
-    let mut cluster = Cluster::hibernating(2, ReadMode::Quorum);
+/// Submits all chunks to a store in one round, and returns their calls.
+fn submit(cluster: &mut Cluster, store: u64, chunks: Vec<Chunk>) -> std::ops::Range<u64> {
     let calls = 1000..1000 + chunks.len() as u64;
     for (call, chunk) in calls.clone().zip(chunks) {
-        cluster.node(1).request(Request::new(chunk.into(), DEADLINE_TICKS, call));
+        cluster.node(store).request(Request::new(chunk.into(), DEADLINE_TICKS, call));
     }
+    calls
+}
+
+/// Does that on a new cluster. Returns their outcomes, and the number of raft entries proposed.
+fn together(chunks: Vec<Chunk>) -> (Vec<Outcome>, u64) {
+    let mut cluster = Cluster::hibernating(2, ReadMode::Quorum);
+    let calls = submit(&mut cluster, 1, chunks);
     cluster
         .until("all are answered", |it| calls.clone().all(|call| it.answers.contains_key(&call)));
     let entries = STORES.iter().map(|store| cluster.raft(*store).metrics().entries_proposed).sum();
@@ -92,4 +99,83 @@ fn a_pipeline_is_answered_up_to_a_command_that_cannot_hold_its_keys() {
     let bad = Read::GetMany { cf: Cf::Default, keys: vec![key(1).into(), long] }.into();
     let (outcomes, _) = together(vec![vec![get_both(), get_both(), bad, get_both()].into()]);
     assert_eq!(outcomes, [Ok(vec![Response::Values(vec![None, None]); 2])]);
+}
+
+fn first_count(outcome: &Outcome) -> i64 {
+    let Ok([Response::Integer(count), ..]) = outcome.as_deref() else { panic!("{outcome:?}") };
+    *count
+}
+
+/// Each chunk counts in a total, and in a key of some other region.
+#[test]
+fn chunks_with_a_hot_key_share_its_turns_wherever_their_other_keys_are() {
+    for total in [1, 15, 30] {
+        let mut cluster = Cluster::hibernating(30, ReadMode::Quorum);
+        cluster.link(&STORES);
+        let others = (1..=30).filter(|it| *it != total).cycle().take(600);
+        let chunks = others.map(|it| atomic(vec![add(total), add(it)])).collect();
+        let applied = |it: &Cluster| it.raft(it.leader(total)).readable_index(RegionId(total)).0;
+        let (before, calls) = (applied(&cluster), submit(&mut cluster, 1, chunks));
+        cluster.settle();
+        let mut seen: Vec<i64> = calls.map(|it| first_count(&cluster.answers[&it])).collect();
+        seen.sort_unstable();
+        assert_eq!(seen, Vec::from_iter(1..=600));
+        assert!(applied(&cluster) - before <= 20, "{} entries", applied(&cluster) - before);
+    }
+}
+
+#[test]
+fn a_chunk_that_waits_for_a_lost_region_leaves_its_other_keys_free() {
+    for store in STORES {
+        let mut cluster = Cluster::hibernating(2, ReadMode::Quorum);
+        cluster.ask(store, add_to_both());
+        cluster.severed = Some(RegionId(2));
+        cluster.ticks(40);
+        let wide = cluster.ask(store, add_to_both());
+        let single = cluster.ask(store, Chunk::from(vec![add(1)]));
+        cluster.ticks(5);
+        assert_eq!(cluster.answers.get(&single).map(first_count), Some(2));
+        cluster.ask(store, add_to_both());
+        let single = cluster.ask(store, Chunk::from(vec![add(1)]));
+        assert_eq!(cluster.answers.get(&single).map(first_count), Some(3), "the loss is known");
+        cluster.severed = None;
+        cluster.until("all are answered", |it| it.answers.len() == 5);
+        assert_eq!(cluster.answers[&wide], Ok([4, 2].map(Response::Integer).to_vec()));
+    }
+}
+
+/// They are no group, so each waits for the first key by itself.
+#[test]
+fn all_chunks_that_need_a_lost_region_give_way_at_once() {
+    for store in STORES {
+        let mut cluster = Cluster::hibernating(2, ReadMode::Quorum);
+        cluster.ask(store, add_to_both());
+        cluster.severed = Some(RegionId(2));
+        cluster.ticks(40);
+        submit(&mut cluster, store, vec![add_to_both(); 10]);
+        cluster.settle();
+        let single = cluster.ask(store, Chunk::from(vec![add(1)]));
+        cluster.ticks(5);
+        assert_eq!(cluster.answers.get(&single).map(first_count), Some(2), "at store {store}");
+        cluster.severed = None;
+        cluster.until("all are answered", |it| it.answers.len() == 12);
+        let last = cluster.ask(store, add_to_both());
+        assert_eq!(cluster.answers[&last], Ok([13, 12].map(Response::Integer).to_vec()));
+    }
+}
+
+#[test]
+fn a_group_leaves_behind_the_members_that_need_a_lost_region() {
+    for store in STORES {
+        let mut cluster = Cluster::hibernating(3, ReadMode::Quorum);
+        cluster.severed = Some(RegionId(3));
+        let chunks = [2, 2, 3, 2].map(|it| atomic(vec![add(1), add(it)])).to_vec();
+        let calls = submit(&mut cluster, store, chunks);
+        cluster.ticks(40);
+        let seen = calls.map(|call| cluster.answers.get(&call).map(first_count));
+        assert_eq!(Vec::from_iter(seen), [Some(1), Some(2), None, Some(3)], "at store {store}");
+        cluster.severed = None;
+        cluster.until("all are answered", |it| it.answers.len() == 4);
+        assert_eq!(cluster.answers[&1002], Ok([4, 1].map(Response::Integer).to_vec()));
+    }
 }

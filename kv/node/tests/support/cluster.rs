@@ -64,6 +64,8 @@ pub struct Cluster {
     pub mute: Option<(u64, u64)>,
     /// Stores to which no entries come.
     pub starved: BTreeSet<u64>,
+    /// A region whose peers do not hear each other.
+    pub severed: Option<RegionId>,
     /// A store to which no outcomes of forwarded requests come.
     pub loses_outcomes: Option<u64>,
     pub answers: BTreeMap<u64, Outcome>,
@@ -161,6 +163,7 @@ impl Cluster {
             silent: BTreeSet::new(),
             mute: None,
             starved: BTreeSet::new(),
+            severed: None,
             loses_outcomes: None,
             answers: BTreeMap::new(),
             asked: 0,
@@ -278,8 +281,11 @@ impl Cluster {
         let is_append = matches!(message, StoreMessage::Peer(message)
             if matches!(&message.body, PeerBody::Raft(raft)
                 if matches!(raft.body, Body::Append { .. })));
-        let is_lost =
-            self.loses_outcomes == Some(to) && matches!(message, StoreMessage::Forwarded { .. });
+        let is_lost = match message {
+            StoreMessage::Forwarded { .. } => self.loses_outcomes == Some(to),
+            StoreMessage::Peer(message) => self.severed == Some(message.region),
+            _ => false,
+        };
         self.is_heard(from, to) && !is_lost && !(is_append && self.starved.contains(&to))
     }
 

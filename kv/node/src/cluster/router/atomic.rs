@@ -27,7 +27,7 @@ use proto::peer::RegionId;
 use super::topology::Topology;
 use crate::cluster::directory::Directory;
 use crate::cluster::job::Now;
-use crate::raw::command::Chunk;
+use crate::raw::command::{Chunk, Command};
 use crate::raw::format::encode_key;
 use crate::raw::hold::{Change, HoldAction, HoldId, Key, decode_changes};
 use crate::raw::span::for_keys;
@@ -78,6 +78,41 @@ impl AtomicChunk {
 
     pub(super) fn id(&self) -> HoldId {
         self.id
+    }
+
+    /// Returns its commands, as long as it may [restart](Self::restart).
+    pub(super) fn undecided_commands(&self) -> &[Command] {
+        match self.phase {
+            Phase::Looking(_) | Phase::Taking(_) => &self.chunk.commands,
+            _ => &[],
+        }
+    }
+
+    /// Returns, for each of its present steps that pins or holds keys, the steps that free them.
+    pub(super) fn undoing(&self, directory: &Directory) -> Vec<Vec<HoldAction>> {
+        match &self.phase {
+            Phase::Looking(copies) => {
+                self.unpinning(copies).into_iter().map(|step| vec![step]).collect()
+            }
+            Phase::Taking(parts) => {
+                parts.iter().map(|part| freeing(&self.keys[part.clone()], directory)).collect()
+            }
+            _ => Vec::new(),
+        }
+    }
+
+    /// Returns the regions that it reads or has asked for holds, as long as it may restart.
+    pub(super) fn awaited_regions<'a>(
+        &'a self,
+        directory: &'a Directory,
+    ) -> impl Iterator<Item = RegionId> + 'a {
+        let asked = match self.phase {
+            Phase::Looking(_) => self.keys.len(),
+            Phase::Taking(_) => self.asked,
+            _ => 0,
+        };
+        by_region(&self.keys[..asked], 0, directory)
+            .filter_map(|part| region_of(&self.keys[part.start], directory))
     }
 
     /// Takes the steps that end its pins. It does not wait for them.
@@ -153,8 +188,11 @@ impl AtomicChunk {
         self.give_up(outcome, directory)
     }
 
-    fn restart(&mut self, directory: &Directory) -> Next {
+    pub(super) fn restart(&mut self, directory: &Directory) -> Next {
         mark!("an atomic chunk loses a step, and begins again");
+        if let Phase::Looking(copies) = &self.phase {
+            self.unpins = self.unpinning(copies);
+        }
         Next::Restart {
             release: self.release(directory),
             commands: std::mem::take(&mut self.chunk),
@@ -222,9 +260,13 @@ impl AtomicChunk {
 
     /// Returns the steps that free the keys which it has asked for.
     fn release(&self, directory: &Directory) -> Vec<HoldAction> {
-        let keys = self.keys[..self.asked].iter();
-        settling(keys.map(|key| Change { key: key.clone(), value: None }), directory)
+        freeing(&self.keys[..self.asked], directory)
     }
+}
+
+/// Returns the steps that end the holds of keys, and leave their values.
+fn freeing(keys: &[Key], directory: &Directory) -> Vec<HoldAction> {
+    settling(keys.iter().map(|key| Change { key: key.clone(), value: None }), directory)
 }
 
 /// Answers a decided chunk and settles its first key, given the outcomes of settling the others.

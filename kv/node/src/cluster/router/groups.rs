@@ -7,6 +7,9 @@
 //!   running   MGET a z ───────────────┐ MSET a 1 z 1, MGET a y, MGET b z ──┐
 //!   waiting      MSET a 1 z 1, ... ───┘          ...                    ───┘
 //! ```
+//!
+//! A group waits for each of its regions, so chunks that meet by chance join only if they have nearly the same ones. Those with
+//! a *hot* key join in any case, and so do whole groups: they would wait for each other anyway.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
@@ -28,8 +31,11 @@ const BYTES_MAX: usize = 1 << 20;
 /// Bytes of responses that a group aims at, going by the group before it.
 const RESPONSE_BYTES: usize = 8 << 20;
 
-/// Regions that a group may have beyond those of a chunk that joins it. It waits for each of them.
+/// Regions that a group may have beyond those of a chunk that joins it, unless that has a hot key.
 const EXTRA_REGIONS_MAX: usize = 4;
+
+/// Number of running and waiting chunks that make a key hot.
+const HOT_CHUNKS: usize = 2;
 
 /// Ticks after which chunks no longer wait for the group before them, which may be stuck in a region that they don't need.
 const WAIT_TICKS: u64 = 4;
@@ -38,8 +44,15 @@ const WAIT_TICKS: u64 = 4;
 #[derive(Debug)]
 pub(super) struct Groups<R> {
     running: BTreeMap<u64, Group<R>>,
-    /// The newest running group that has each key.
-    claims: HashMap<Key, u64>,
+    claims: HashMap<Key, Claim>,
+}
+
+#[derive(Clone, Copy, Debug, Default)]
+struct Claim {
+    /// The newest running group that has the key.
+    group: u64,
+    /// The number of chunks that have come for the key since it was last without a claim.
+    chunks: usize,
 }
 
 #[derive(Debug)]
@@ -48,9 +61,14 @@ struct Group<R> {
     /// The members of the next group, and the tick at which the first came.
     waiting: Vec<Member<R>>,
     waiting_since: u64,
+    waiting_size: Size,
     /// The regions of both.
     regions: BTreeSet<RegionId>,
 }
+
+/// Keys, counted once for each command, and bytes.
+#[derive(Clone, Copy, Debug, Default)]
+struct Size(usize, usize);
 
 /// The atomic chunk of a client, or the first commands of its pipeline.
 #[derive(Debug)]
@@ -58,7 +76,9 @@ pub(super) struct Member<R> {
     reply: R,
     chunk: Chunk,
     deadline: u64,
+    /// Each key once.
     keys: Vec<Key>,
+    size: Size,
     regions: BTreeSet<RegionId>,
 }
 
@@ -91,11 +111,10 @@ pub(super) fn regions_of(
 
 /// Returns the first commands of a pipeline that run as one: all read or all write, and the last spans regions, as the first does.
 pub(super) fn first_of<'a>(pipeline: &'a [Command], directory: &Directory) -> &'a [Command] {
-    let (mut len, mut keys, mut bytes) = (1, 0, 0);
+    let (mut len, mut size) = (1, Size::default());
     for (at, command) in pipeline.iter().enumerate() {
-        (keys, bytes) = (keys + command.keys().len(), bytes + command.bytes());
-        let fits =
-            keys <= KEYS_MAX && bytes <= BYTES_MAX && command.is_read() == pipeline[0].is_read();
+        size = size.plus(Size(command.keys().len(), command.bytes()));
+        let fits = size.fits() && command.is_read() == pipeline[0].is_read();
         match regions_of(std::slice::from_ref(command), directory).filter(|_| fits) {
             None => break,
             Some(regions) if regions.len() > 1 => len = at + 1,
@@ -107,8 +126,11 @@ pub(super) fn first_of<'a>(pipeline: &'a [Command], directory: &Directory) -> &'
 
 impl<R> Member<R> {
     pub(super) fn new(reply: R, chunk: Chunk, deadline: u64, regions: BTreeSet<RegionId>) -> Self {
-        let keys = chunk.commands.iter().flat_map(Command::keys).collect();
-        Member { reply, chunk, deadline, keys, regions }
+        let mut keys: Vec<Key> = chunk.commands.iter().flat_map(Command::keys).collect();
+        let size = Size(keys.len(), chunk.bytes());
+        keys.sort_unstable();
+        keys.dedup();
+        Member { reply, chunk, deadline, keys, size, regions }
     }
 
     /// Whether it has several commands of a pipeline. Its client asks again for those that get no response.
@@ -129,16 +151,25 @@ impl<R> Default for Groups<R> {
 }
 
 impl<R> Groups<R> {
-    /// Lets a chunk wait for a group that has one of its keys. Returns it if it is to begin a group now.
+    /// Lets a chunk wait for the group that has its hottest key. Returns it if it is to begin a group now.
     pub(super) fn join(&mut self, member: Member<R>, now: u64) -> Option<Member<R>> {
-        let number = member.keys.iter().find_map(|key| self.claims.get(key));
-        let group = number.and_then(|number| self.running.get_mut(number));
-        let Some(group) = group.filter(|it| it.has_room_for(&member)) else { return Some(member) };
-        if group.waiting.is_empty() {
-            group.waiting_since = now;
+        let claimed =
+            member.keys.iter().filter_map(|key| Some((self.claims.get(key)?.chunks, key)));
+        let hottest = claimed.max();
+        let Some(claim) = hottest.and_then(|(_, key)| self.claims.get_mut(key)) else {
+            return Some(member);
+        };
+        let group = self.running.get_mut(&claim.group).expect("a claim ends with its group");
+        if claim.chunks < HOT_CHUNKS
+            && group.regions.difference(&member.regions).nth(EXTRA_REGIONS_MAX).is_some()
+        {
+            return Some(member);
         }
-        group.regions.extend(&member.regions);
-        group.waiting.push(member);
+        claim.chunks += 1;
+        if !group.waiting_size.plus(member.size).fits() {
+            return Some(member);
+        }
+        group.add_waiting(member, now);
         None
     }
 
@@ -147,24 +178,22 @@ impl<R> Groups<R> {
         if members.len() > 1 {
             mark!("atomic chunks with a common key run as one");
         }
-        let keys = members.iter().flat_map(|it| &it.keys);
-        self.claims.extend(keys.map(|key| (key.clone(), number)));
+        for key in members.iter().flat_map(|it| &it.keys) {
+            let claim = self.claims.entry(key.clone()).or_default();
+            *claim = Claim { group: number, chunks: claim.chunks + 1 };
+        }
         let commands = members.iter().flat_map(|it| &it.chunk.commands).cloned().collect();
         let deadline = members.iter().map(|it| it.deadline).min().expect("a group has members");
         let regions = members.iter().flat_map(|it| &it.regions).copied().collect();
+        let (waiting, waiting_since, waiting_size) = Default::default();
         self.running
-            .insert(number, Group { members, waiting: Vec::new(), waiting_since: 0, regions });
+            .insert(number, Group { members, waiting, waiting_since, waiting_size, regions });
         (Chunk { commands, is_atomic: true }, deadline)
     }
 
     /// Divides the outcome of a group among its members.
     pub(super) fn end(&mut self, number: u64, outcome: Outcome) -> Ended<R> {
-        let Group { members, mut waiting, .. } = self.running.remove(&number).expect("it runs");
-        for key in members.iter().flat_map(|it| &it.keys) {
-            if self.claims.get(key) == Some(&number) {
-                self.claims.remove(key);
-            }
-        }
+        let Group { members, mut waiting, waiting_since, waiting_size, .. } = self.remove(number);
         let next_len = (RESPONSE_BYTES * members.len() / outcome_bytes(&outcome).max(1)).max(1);
         let mut ended = Ended { answers: Vec::new(), next: Vec::new() };
         let is_shared = members.len() > 1;
@@ -196,17 +225,46 @@ impl<R> Groups<R> {
                 ended.answers.extend(members.into_iter().map(|it| (it.reply, Err(error.clone()))));
             }
         }
+        if waiting.len() <= next_len
+            && let Some(rival) = self.rival_of(&waiting, waiting_size)
+        {
+            waiting.drain(..).for_each(|member| rival.add_waiting(member, waiting_since));
+        }
         while !waiting.is_empty() {
             ended.next.push(waiting.drain(..next_len.min(waiting.len())).collect());
         }
         ended
     }
 
+    /// Returns a running group that has a hot key of some chunks, and room for them to wait.
+    fn rival_of(&mut self, members: &[Member<R>], size: Size) -> Option<&mut Group<R>> {
+        let claims = members.iter().flat_map(|it| &it.keys).filter_map(|key| self.claims.get(key));
+        let mut rivals = claims.filter(|it| it.chunks >= HOT_CHUNKS).map(|it| it.group);
+        let rival = rivals.find(|it| self.running[it].waiting_size.plus(size).fits())?;
+        self.running.get_mut(&rival)
+    }
+
+    /// Ends a group that has had no effect. Returns the reply, the chunk and the deadline of each that was in it or behind it.
+    pub(super) fn disband(&mut self, number: u64) -> Vec<(R, Chunk, u64)> {
+        let Group { members, waiting, .. } = self.remove(number);
+        members.into_iter().chain(waiting).map(|it| (it.reply, it.chunk, it.deadline)).collect()
+    }
+
+    fn remove(&mut self, number: u64) -> Group<R> {
+        let group = self.running.remove(&number).expect("it runs");
+        for key in group.members.iter().flat_map(|it| &it.keys) {
+            if self.claims.get(key).is_some_and(|it| it.group == number) {
+                self.claims.remove(key);
+            }
+        }
+        group
+    }
+
     /// Takes the groups that have waited for too long.
     pub(super) fn take_overdue(&mut self, now: u64) -> Vec<Vec<Member<R>>> {
         let is_due =
             |it: &&mut Group<R>| !it.waiting.is_empty() && it.waiting_since + WAIT_TICKS <= now;
-        self.running.values_mut().filter(is_due).map(|it| std::mem::take(&mut it.waiting)).collect()
+        self.running.values_mut().filter(is_due).map(Group::take_waiting).collect()
     }
 
     /// Returns the number of chunks that wait.
@@ -216,11 +274,28 @@ impl<R> Groups<R> {
 }
 
 impl<R> Group<R> {
-    fn has_room_for(&self, member: &Member<R>) -> bool {
-        let all = || self.waiting.iter().chain([member]);
-        self.regions.difference(&member.regions).count() <= EXTRA_REGIONS_MAX
-            && all().map(|it| it.keys.len()).sum::<usize>() <= KEYS_MAX
-            && all().map(|it| it.chunk.bytes()).sum::<usize>() <= BYTES_MAX
+    fn add_waiting(&mut self, member: Member<R>, since: u64) {
+        if self.waiting.is_empty() || since < self.waiting_since {
+            self.waiting_since = since;
+        }
+        self.waiting_size = self.waiting_size.plus(member.size);
+        self.regions.extend(&member.regions);
+        self.waiting.push(member);
+    }
+
+    fn take_waiting(&mut self) -> Vec<Member<R>> {
+        self.waiting_size = Size::default();
+        std::mem::take(&mut self.waiting)
+    }
+}
+
+impl Size {
+    fn plus(self, Size(keys, bytes): Size) -> Size {
+        Size(self.0 + keys, self.1 + bytes)
+    }
+
+    fn fits(self) -> bool {
+        self.0 <= KEYS_MAX && self.1 <= BYTES_MAX
     }
 }
 

@@ -110,7 +110,9 @@ impl<R> Router<R> {
                 self.finish(job.origin, Ok(NoReceipt::Divided.encode()))
             }
             Ok(Place::Several(split)) => self.split(job, &chunk, split),
-            Ok(Place::Atomic(atomic)) => self.begin_atomic(job, atomic, &chunk),
+            Ok(Place::Atomic(atomic)) => {
+                self.begin_atomic(pass.shards.regions(), job, atomic, &chunk)
+            }
             Err(Unplaced(key)) => self.parking.park_unlocated(key, job),
         }
     }

@@ -13,11 +13,13 @@ use super::Router;
 use super::atomic::{AtomicChunk, Next};
 use super::backlog::{Part, WINDOW};
 use super::groups::{Member, first_of, regions_of};
+use super::outages::PATIENCE_TICKS;
 use super::pages::PageRead;
 use super::places::Places;
 use super::tracked::{Sequel, TrackedWrite};
 use super::wholes::{Caller, Whole};
 use crate::cluster::job::{Job, Origin, Slot, Tracking, Via, Work};
+use crate::cluster::shards::Regions;
 use crate::raw::command::{Chunk, Command, Write};
 use crate::raw::format::encode_key;
 use crate::raw::hold::{Hold, HoldAction, HoldId, HoldStep, Key};
@@ -34,7 +36,13 @@ fn element_bytes(chunk: &Chunk) -> u64 {
 impl<R> Router<R> {
     /// Begins an atomic chunk whose keys are in several regions. It is what was `requested`, or the first command of that
     /// pipeline. That of a client becomes part of a group if it can.
-    pub(super) fn begin_atomic(&mut self, job: Job<R>, chunk: Chunk, requested: &Chunk) {
+    pub(super) fn begin_atomic(
+        &mut self,
+        regions: &Regions,
+        job: Job<R>,
+        chunk: Chunk,
+        requested: &Chunk,
+    ) {
         mark!("an atomic chunk has keys in several regions");
         let (bytes, limit) = (element_bytes(&chunk), self.entry_bytes_max as u64);
         if bytes > limit {
@@ -42,10 +50,13 @@ impl<R> Router<R> {
             let error = RegionError::RaftEntryTooLarge { bytes, limit };
             return self.finish(job.origin, Err(RequestError::Refused(error.to_string())));
         }
-        let (Job { origin, via, deadline, arrival, .. }, directory) =
-            (job, self.topology.directory());
+        let directory = self.topology.directory();
         let (commands, is_atomic) = (&requested.commands[..], requested.is_atomic);
         let commands = if is_atomic { commands } else { first_of(commands, directory) };
+        if let Some(region) = self.outages.of(commands, &self.topology, regions) {
+            return self.await_leader(region, job);
+        }
+        let Job { origin, via, deadline, arrival, .. } = job;
         match origin {
             Origin::Client(reply) if let Some(regions) = regions_of(commands, directory) => {
                 let chunk = Chunk { commands: commands.to_vec(), is_atomic };
@@ -63,6 +74,33 @@ impl<R> Router<R> {
                     begun,
                 );
             }
+        }
+    }
+
+    /// Parks an atomic chunk during an outage. The members of a group are routed singly, since not all may need the region.
+    fn await_leader(&mut self, region: RegionId, job: Job<R>) {
+        let Origin::Group(number) = job.origin else { return self.parking.park(region, job) };
+        for (reply, chunk, deadline) in self.groups.disband(number) {
+            self.enqueue(chunk.into(), Origin::Client(reply), Via::Direct, deadline);
+        }
+    }
+
+    /// Restarts the atomic chunks that need a region with an [outage](super::outages).
+    pub(super) fn restart_stalled(&mut self, regions: &Regions) {
+        let Router { outages, topology, wholes, now, .. } = self;
+        outages.forget_ended(topology, regions);
+        for (chunk, since) in wholes.atomic_chunks() {
+            if since < now.ticks && (now.ticks - since).is_multiple_of(PATIENCE_TICKS) {
+                outages.detect(chunk.awaited_regions(topology.directory()), topology, regions);
+            }
+        }
+        let stalled = wholes.abandon(topology.directory(), |chunk| {
+            outages.of(chunk.undecided_commands(), topology, regions).is_some()
+        });
+        for (caller, mut chunk) in stalled {
+            mark!("an atomic chunk frees its keys while a region has no leader");
+            let (whole, next) = (self.numbers.next(), chunk.restart(self.topology.directory()));
+            self.continue_atomic(whole, caller, (chunk, next));
         }
     }
 
@@ -86,7 +124,8 @@ impl<R> Router<R> {
             Next::Steps(actions) => {
                 let parts =
                     self.enqueue_parts(whole, &caller, actions.into_iter().map(|it| step(id, it)));
-                self.wholes.add(whole, Whole::Atomic { caller, chunk, parts });
+                self.wholes
+                    .add(whole, Whole::Atomic { caller, chunk, parts, since: self.now.ticks });
             }
             Next::End { outcome, release } => {
                 self.finish(caller.origin, outcome);
@@ -141,7 +180,7 @@ impl<R> Router<R> {
         self.wholes.add(whole, Whole::Page { caller, page, parts });
     }
 
-    fn release(&mut self, id: HoldId, steps: Vec<HoldAction>) {
+    pub(super) fn release(&mut self, id: HoldId, steps: Vec<HoldAction>) {
         for action in steps {
             self.enqueue(step(id, action), Origin::Own, Via::Direct, self.now.after(SETTLE_TICKS));
         }

@@ -10,8 +10,10 @@ use super::atomic::AtomicChunk;
 use super::pages::PageRead;
 use super::places::Places;
 use super::tracked::TrackedWrite;
+use crate::cluster::directory::Directory;
 use crate::cluster::job::{Origin, Via};
 use crate::cluster::split::Split;
+use crate::raw::hold::{HoldAction, HoldId};
 
 /// The divided requests, by number.
 #[derive(Debug)]
@@ -24,8 +26,10 @@ pub(super) enum Whole<R> {
     Split { origin: Origin<R>, split: Box<Split>, parts: Places<Outcome> },
     /// Operations that another store has forwarded in one message.
     Forwarded { store: StoreId, id: u64, parts: Places<Outcome> },
-    /// An atomic chunk, whose parts are the steps that it takes at once.
-    Atomic { caller: Caller<R>, chunk: Box<AtomicChunk>, parts: Places<Outcome> },
+    /// An atomic chunk, whose parts are the steps that it takes at once, since a tick.
+    Atomic { caller: Caller<R>, chunk: Box<AtomicChunk>, parts: Places<Outcome>, since: u64 },
+    /// The steps for which an atomic chunk no longer waits. Each is undone when it ends, since it may have come late.
+    Abandoned { id: HoldId, undoing: Vec<Vec<HoldAction>>, parts: Places<Outcome> },
     /// A page of a walk, whose parts are the reads of a round.
     Page { caller: Caller<R>, page: Box<PageRead>, parts: Places<Outcome> },
     /// A forwarded write, whose parts are itself and the inquiries about it.
@@ -51,6 +55,8 @@ pub(super) enum Joined<R> {
     },
     /// An atomic chunk, with the outcomes of its steps.
     Steps(Caller<R>, Box<AtomicChunk>, Vec<Outcome>),
+    /// The steps that undo an abandoned one.
+    Abandoned(HoldId, Vec<HoldAction>),
     Page(Caller<R>, Box<PageRead>, Vec<Outcome>),
     Tracked(Caller<R>, TrackedWrite, Outcome),
 }
@@ -81,15 +87,52 @@ impl<R> Wholes<R> {
             | Whole::Forwarded { parts, .. }
             | Whole::Atomic { parts, .. }
             | Whole::Page { parts, .. } => parts.set(place, outcome)?,
+            Whole::Abandoned { id, undoing, parts } => {
+                let steps = undoing.get_mut(place).map(std::mem::take).unwrap_or_default();
+                let undone = Joined::Abandoned(*id, steps);
+                if parts.set(place, outcome).is_some() {
+                    whole.remove();
+                }
+                return Some(undone);
+            }
             Whole::Tracked(..) => vec![outcome],
         };
         Some(match whole.remove() {
             Whole::Split { origin, split, .. } => Joined::Outcome(origin, split.outcome(outcomes)),
             Whole::Forwarded { store, id, .. } => Joined::Forwarded { store, id, outcomes },
             Whole::Atomic { caller, chunk, .. } => Joined::Steps(caller, chunk, outcomes),
+            Whole::Abandoned { .. } => unreachable!("its parts are not joined"),
             Whole::Page { caller, page, .. } => Joined::Page(caller, page, outcomes),
             Whole::Tracked(caller, write) => Joined::Tracked(caller, write, outcomes.remove(0)),
         })
+    }
+
+    /// Returns the atomic chunks, each with the tick at which its steps began.
+    pub(super) fn atomic_chunks(&self) -> impl Iterator<Item = (&AtomicChunk, u64)> {
+        self.0.values().filter_map(|whole| match whole {
+            Whole::Atomic { chunk, since, .. } => Some((&**chunk, *since)),
+            _ => None,
+        })
+    }
+
+    /// Takes the atomic chunks that are not to wait for their steps.
+    pub(super) fn abandon(
+        &mut self,
+        directory: &Directory,
+        is_stalled: impl Fn(&AtomicChunk) -> bool,
+    ) -> Vec<(Caller<R>, Box<AtomicChunk>)> {
+        let stalled = self.0.extract_if(
+            ..,
+            |_, whole| matches!(whole, Whole::Atomic { chunk, .. } if is_stalled(chunk)),
+        );
+        let mut taken = Vec::new();
+        for (number, whole) in stalled.collect::<Vec<_>>() {
+            let Whole::Atomic { caller, chunk, parts, .. } = whole else { continue };
+            let (id, undoing) = (chunk.id(), chunk.undoing(directory));
+            self.add(number, Whole::Abandoned { id, undoing, parts });
+            taken.push((caller, chunk));
+        }
+        taken
     }
 
     /// Whether this store works on an atomic chunk without a client.

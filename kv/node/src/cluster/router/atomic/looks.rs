@@ -22,6 +22,7 @@ use super::copies::{Copies, Part};
 use crate::cluster::job::Now;
 use crate::cluster::router::topology::Topology;
 use crate::raw::format::encode_key;
+use crate::raw::hold::HoldAction;
 use crate::raw::hold::look::Pin;
 
 /// Number of rounds before the keys are pinned, counting the one that first copies them.
@@ -44,13 +45,17 @@ impl AtomicChunk {
         topology: &mut Topology,
         now: Now,
     ) -> Next {
-        let is_pinned = |copies: &Copies| copies.rounds > UNPINNED_ROUNDS;
-        let unpins = is_pinned(&copies).then(|| copies.steps(&self.keys, Some(Pin::Clear)));
+        let unpins = self.unpinning(&copies);
         let next = self.after_round(copies, outcomes, topology, now);
         if !matches!(&self.phase, Phase::Looking(copies) if is_pinned(copies)) {
-            self.unpins = unpins.unwrap_or_default();
+            self.unpins = unpins;
         }
         next
+    }
+
+    /// Returns the steps that end the pins of a round.
+    pub(super) fn unpinning(&self, copies: &Copies) -> Vec<HoldAction> {
+        if is_pinned(copies) { copies.steps(&self.keys, Some(Pin::Clear)) } else { Vec::new() }
     }
 
     fn after_round(
@@ -107,4 +112,8 @@ impl AtomicChunk {
         self.phase = Phase::Looking(copies);
         Next::Steps(steps)
     }
+}
+
+fn is_pinned(copies: &Copies) -> bool {
+    copies.rounds > UNPINNED_ROUNDS
 }
