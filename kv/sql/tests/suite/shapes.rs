@@ -391,7 +391,8 @@ fn a_join_reports_no_fault_of_a_row_that_its_key_rejects() {
     let mut session = Stores::new(100).connect();
     let script = "CREATE TABLE a (id INT PRIMARY KEY, kind INT); CREATE TABLE copy (id INT); \
                   CREATE TABLE b (id INT PRIMARY KEY, kind INT, text VARCHAR(9), u INT UNSIGNED); \
-                  INSERT INTO a VALUES (1, 1), (2, 1); INSERT INTO b VALUES (7, 1, '1', 6), (8, 2, 'abc', 0)";
+                  INSERT INTO a VALUES (1, 1), (2, 1); INSERT INTO b VALUES (7, 1, '1', 6), (8, 2, 'abc', 0); \
+                  SET tinysql_pushdown = OFF";
     execute(&mut session, script).unwrap();
     for condition in ["b.text = a.id", "b.u - 5 = a.id + 0.0", "b.u - 5 <=> a.id"] {
         let join = format!("a LEFT JOIN b ON b.kind = a.kind AND {condition}");
