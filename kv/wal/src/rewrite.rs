@@ -18,6 +18,9 @@ use crate::record::{Item, Note, RunKind, Stored, entry_crc};
 /// Maximum bytes rewritten per block.
 const CHUNK: u64 = 256 << 10;
 
+/// Number of items at which a block takes no further group.
+const ITEMS_MAX: usize = 256;
+
 /// A purge that is under way; other writes may come between its steps.
 #[derive(Debug)]
 pub(crate) struct Purge {
@@ -37,33 +40,46 @@ impl Appender {
     /// Does one step of a purge; false once it is done.
     pub(crate) fn go_on_with(&mut self, purge: &mut Purge) -> Result<bool> {
         let Purge { plan, report } = purge;
-        let group = plan.rewrite.last().filter(|_| report.rewritten_bytes < plan.budget);
-        let Some(group) = group else {
+        let budget = plan.budget.saturating_sub(report.rewritten_bytes);
+        if plan.rewrite.is_empty() || budget == 0 {
             report.freed = self.free_segments()?;
             return Ok(false);
-        };
-        match self.rewrite_some(*group, plan.limit)? {
-            0 => drop(plan.rewrite.pop()),
-            bytes => report.rewritten_bytes += bytes,
         }
+        // Most groups have only a few small keys left, and a block takes a whole sector.
+        let (mut ops, mut bytes) = (Ops::default(), 0);
+        for id in plan.rewrite.iter().rev() {
+            let added = self.rewrite_some(&mut ops, *id, plan.limit)?;
+            bytes += added;
+            if added == 0 || bytes >= budget {
+                break;
+            }
+        }
+        if bytes == 0 {
+            plan.rewrite.pop();
+            return Ok(true);
+        }
+        self.commit(vec![ops], Durability::Deferred)?;
+        count(&self.store.counters.rewritten_bytes, bytes);
+        self.rewrite_credit = self.rewrite_credit.saturating_sub_unsigned(bytes);
+        report.rewritten_bytes += bytes;
         Ok(true)
     }
 
-    /// Rewrites a part of what a group has below `limit`; 0 if nothing is left.
-    fn rewrite_some(&mut self, id: GroupId, limit: u32) -> Result<u64> {
+    /// Adds a part of what a group has below `limit` to a block. Returns its bytes: 0 if nothing is left, or the block is full.
+    fn rewrite_some(&self, ops: &mut Ops, id: GroupId, limit: u32) -> Result<u64> {
         let (entries, keys) = {
             let state = self.store.state.read();
             let Some(group) = state.index.group(id) else { return Ok(0) };
             (old_entries(group, limit, self.chunk()), old_keys(group, limit, self.chunk()))
         };
-        if entries.is_empty() && keys.is_empty() {
+        let of_keys = keys.iter().map(|(key, value)| (key.len() + value.len()) as u64);
+        let bytes = entries.iter().map(|(_, _, slot)| slot.bytes()).chain(of_keys).sum();
+        let is_full = ops.items.len() >= ITEMS_MAX || ops.bytes_max() + bytes > self.chunk();
+        if is_full && !ops.items.is_empty() {
             return Ok(0);
         }
-        let mut ops = Ops::default();
         let mut notes = Vec::new();
-        let mut bytes = 0;
         for (index, term, slot) in entries {
-            bytes += slot.bytes();
             let stored = self.read_stored(id, index, slot)?;
             let lost = Stored { len: 0, crc: 0, lz4: false };
             if let Some(data) = &stored {
@@ -81,12 +97,8 @@ impl Appender {
         }
         ops.items.append(&mut notes);
         for (key, value) in keys {
-            bytes += (key.len() + value.len()) as u64;
             ops.items.push(Item::Put { group: id, key: key.into(), value: value.into() });
         }
-        self.commit(vec![ops], Durability::Deferred)?;
-        count(&self.store.counters.rewritten_bytes, bytes);
-        self.rewrite_credit = self.rewrite_credit.saturating_sub_unsigned(bytes);
         Ok(bytes)
     }
 

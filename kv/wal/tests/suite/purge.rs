@@ -67,6 +67,31 @@ fn a_segment_that_holds_more_than_the_budget_still_names_who_blocks_it() {
 }
 
 #[test]
+fn small_groups_are_rewritten_together() {
+    let (fs, groups) = (MemFs::new(), (10..210).map(GroupId));
+    let mut wal = model::open(&fs, &options()).unwrap().0;
+    for group in groups.clone() {
+        let mut batch = LogBatch::new();
+        batch.put(group, "state", group.0.to_string());
+        wal.write(batch, Durability::Deferred).unwrap();
+    }
+    let (mut from, mut blocks) = (1, 0);
+    let newest = wal.low_water_mark(GroupId(209));
+    while wal.low_water_mark(GroupId(209)) == newest {
+        from = fill(&mut wal, 1, from, 1);
+        let before = wal.metrics().blocks;
+        wal.purge().unwrap();
+        blocks += wal.metrics().blocks - before;
+    }
+    assert!(blocks < 40, "{blocks}");
+    drop(wal);
+    let wal = model::open(&fs, &options()).unwrap().0;
+    for group in groups {
+        assert_eq!(wal.get(group, b"state").as_deref(), Some(group.0.to_string().as_bytes()));
+    }
+}
+
+#[test]
 fn rewriting_takes_only_its_share_of_what_is_written() {
     // Many stragglers: each purge could rewrite them again and again.
     let options = Options {
