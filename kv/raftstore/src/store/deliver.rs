@@ -315,10 +315,9 @@ impl<M: StateMachine> Store<M> {
     /// before a split, and must change first. The data of a removed region goes later than its peer, and would
     /// take that of a snapshot with it.
     fn is_taken(&self, region: &Region) -> bool {
-        let has_data =
-            |id: &RegionId, it: &LocalState| !it.tombstone || self.destroying.contains(id);
-        let removed = self.tombstones.iter().filter(|(id, it)| has_data(id, it));
-        let mut removed = removed.map(|(_, it)| &it.region).filter(|it| !it.peers.is_empty());
+        let with_data = self.destroying.iter().chain(self.finishing.keys());
+        let removed = with_data.filter_map(|id| self.tombstones.get(id));
+        let mut removed = removed.map(|it| &it.region).filter(|it| !it.peers.is_empty());
         if removed.any(|other| other.id != region.id && other.overlaps(region)) {
             mark!("a snapshot waits until the data of a removed region is gone");
             return true;
