@@ -232,6 +232,12 @@ impl<M: Payload> Peers<M> {
         self.others.meet(node, address);
     }
 
+    /// Stops connecting to the nodes that are not kept, unless they are connected or in the configuration. One that greets,
+    /// or is [met](Self::meet) again, is known again.
+    pub fn forget_unless(&self, is_kept: impl Fn(u64) -> bool) {
+        self.others.forget_unless(is_kept);
+    }
+
     /// Records that nodes are members of the cluster, beside those of the options. There is always room
     /// for them.
     ///

@@ -136,6 +136,16 @@ impl<M: Payload> Others<M> {
         is_connected.then_some(id)
     }
 
+    /// Stops connecting to the nodes that are not kept, unless they are connected or in the configuration.
+    pub(super) fn forget_unless(&self, is_kept: impl Fn(u64) -> bool) {
+        let is_gone = |id: &u64, lanes: &mut Lanes<M>| {
+            !(is_kept(*id)
+                || self.options.members.contains_key(id)
+                || lanes.messages.is_connected())
+        };
+        self.known.write().extract_if(.., is_gone).for_each(|(_, lanes)| lanes.close());
+    }
+
     /// Records that nodes are members.
     pub(super) fn are_members(&self, nodes: &[u64]) -> Result<(), String> {
         self.members.lock().extend(nodes);

@@ -117,3 +117,15 @@ async fn silent_callers_do_not_keep_a_member_out() {
     assert_eq!(victim.talk(None, &frames(hello(2, ""))).await.0, 2);
     assert!(crowd[0].read_u8().await.is_err(), "the oldest is closed");
 }
+
+#[tokio::test]
+async fn a_node_that_is_gone_is_no_longer_dialled() {
+    let Victim { _peers: peers, .. } = Victim::start(None);
+    let known = || Vec::from_iter(peers.status().iter().map(|it| it.id));
+    [3, 4].into_iter().for_each(|node| peers.meet(node, "127.0.0.1:1"));
+    peers.are_members(&[3, 4]).unwrap();
+    peers.forget_unless(|node| node == 4);
+    assert_eq!(known(), [2, 4], "node 2 is in the configuration");
+    peers.meet(3, "127.0.0.1:1");
+    assert_eq!(known(), [2, 3, 4]);
+}

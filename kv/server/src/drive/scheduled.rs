@@ -1,5 +1,6 @@
 //! A store of a cluster with a scheduler: its registration at the start, and its heartbeats.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::io;
 use std::net::{SocketAddr, TcpStream, ToSocketAddrs};
@@ -307,6 +308,10 @@ pub(super) async fn report(
             Ok(Response::Heard(heard)) => {
                 for store in &heard.stores {
                     peers.meet(store.store.0, &store.addresses.peer);
+                }
+                if !heard.stores.is_empty() {
+                    let listed: BTreeSet<u64> = heard.stores.iter().map(|it| it.store.0).collect();
+                    peers.forget_unless(|store| listed.contains(&store));
                 }
                 if !heard.stores.is_empty() && roster.with(&heard.stores) != roster {
                     roster = roster.with(&heard.stores);
