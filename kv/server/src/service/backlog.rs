@@ -3,7 +3,7 @@
 //! Input of a client that does not read its answers is not read either, so a connection has a bounded
 //! number of answers; but answers can be large, and connections many. Beyond the limit, a read of the
 //! native protocol is answered with `ServerIsBusy` instead of its value, and a connection that does not
-//! read its answers is closed.
+//! read its answers is closed. A connection's reads take at most as much as they leave free, so others still find room.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -23,6 +23,31 @@ pub(crate) struct Backlog {
 pub(crate) struct Reservation {
     backlog: Arc<Backlog>,
     bytes: usize,
+}
+
+/// The part of the backlog that one connection has.
+#[derive(Debug)]
+pub(crate) struct Share {
+    all: Arc<Backlog>,
+    own: Arc<Backlog>,
+}
+
+impl Share {
+    pub(crate) fn of(all: Arc<Backlog>) -> Share {
+        Share { own: Backlog::new(all.bytes_max), all }
+    }
+
+    /// Reserves bytes within the limit, unless the connection has others and would have more than is left free.
+    pub(crate) fn try_hold(&self, bytes: usize) -> Option<[Reservation; 2]> {
+        let held = [self.all.try_hold(bytes)?, self.own.hold(bytes)];
+        let (own, free) = (self.own.bytes(), self.all.bytes_max.saturating_sub(self.all.bytes()));
+        (own == bytes || own <= free).then_some(held)
+    }
+
+    /// See [`Backlog::hold`].
+    pub(crate) fn hold(&self, bytes: usize) -> [Reservation; 2] {
+        [self.all.hold(bytes), self.own.hold(bytes)]
+    }
 }
 
 impl Backlog {
@@ -58,7 +83,20 @@ impl Drop for Reservation {
 
 #[cfg(test)]
 mod tests {
-    use super::Backlog;
+    use super::*;
+
+    #[test]
+    fn connections_that_do_not_read_leave_room_for_others() {
+        let backlog = Backlog::new(1000);
+        let held = [(); 3].map(|()| {
+            let share = Share::of(Arc::clone(&backlog));
+            std::iter::from_fn(|| share.try_hold(10)).collect::<Vec<_>>()
+        });
+        assert_eq!(held.each_ref().map(Vec::len), [50, 25, 12]);
+        assert!(Share::of(Arc::clone(&backlog)).try_hold(130).is_some());
+        drop(held);
+        assert_eq!(backlog.bytes(), 0);
+    }
 
     #[test]
     fn what_waits_is_bounded_and_given_back() {

@@ -7,7 +7,7 @@ use proto::store::outcome_bytes;
 use tokio::sync::{mpsc, oneshot};
 
 use super::admission::Permit;
-use super::backlog::{Backlog, NO_ROOM, Reservation};
+use super::backlog::{Backlog, NO_ROOM, Reservation, Share};
 use super::scan_program::ScanProgram;
 
 /// Destination of the outcome of one request, with the permit of the request. When it is dropped
@@ -54,14 +54,14 @@ pub(crate) struct TaggedOutcome {
     pub(crate) tag: Tag,
     pub(crate) outcome: Outcome,
     /// Its reservation in the backlog until it is written.
-    _reservation: Option<Reservation>,
+    _reservation: Option<[Reservation; 2]>,
 }
 
 /// Sender of outcomes to one connection.
 #[derive(Clone, Debug)]
 pub(crate) struct OutcomeSender {
     to: mpsc::UnboundedSender<TaggedOutcome>,
-    backlog: Arc<Backlog>,
+    backlog: Arc<Share>,
 }
 
 /// Reply to one request of a connection with many requests in flight.
@@ -78,7 +78,7 @@ impl OutcomeSender {
         backlog: Arc<Backlog>,
     ) -> (OutcomeSender, mpsc::UnboundedReceiver<TaggedOutcome>) {
         let (to, arrived) = mpsc::unbounded_channel();
-        (OutcomeSender { to, backlog }, arrived)
+        (OutcomeSender { to, backlog: Arc::new(Share::of(backlog)) }, arrived)
     }
 }
 
