@@ -314,11 +314,6 @@ impl<R> Router<R> {
         self.parking.len()
     }
 
-    /// Whether the holds of a lost store are being ended.
-    pub(super) fn is_resolving(&self) -> bool {
-        self.wholes.has_own()
-    }
-
     pub(super) fn counts(&self) -> (Counts, Asks) {
         self.questions.counts()
     }

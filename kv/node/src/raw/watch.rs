@@ -156,6 +156,15 @@ pub(crate) fn involves_watches(chunk: &Chunk) -> bool {
     }
 }
 
+/// Returns the number of first commands that are [conditions](Watch::conditions) of watches.
+pub(crate) fn conditions_len(commands: &[Command]) -> usize {
+    let is_of_watch = |[stamp, presence]: &&[Command; 2]| {
+        matches!(action_of(stamp), Some(HoldAction::Unwritten { .. }))
+            && matches!(presence, Command::Write(Write::Expect { .. }))
+    };
+    2 * commands.as_chunks().0.iter().take_while(is_of_watch).count()
+}
+
 /// Returns the keys on whose stamps a chunk depends.
 pub(crate) fn guards(chunk: &Chunk) -> impl Iterator<Item = (&Key, Stamp)> {
     chunk.commands.iter().filter_map(action_of).flat_map(|action| {

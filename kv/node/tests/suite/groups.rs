@@ -5,7 +5,7 @@ use engine::Cf;
 use proto::peer::RegionId;
 use raft::ReadMode;
 use tinykv_node::{
-    Chunk, Command, Condition, Expiry, Failure, Outcome, Read, Request, Response, Write,
+    Chunk, Command, Condition, Expiry, Failure, Outcome, Read, Request, Response, Watch, Write,
 };
 
 use crate::cluster::{Cluster, DEADLINE_TICKS, STORES, key};
@@ -122,6 +122,39 @@ fn chunks_with_a_hot_key_share_its_turns_wherever_their_other_keys_are() {
         assert_eq!(seen, Vec::from_iter(1..=600));
         assert!(applied(&cluster) - before <= 20, "{} entries", applied(&cluster) - before);
     }
+}
+
+/// Each chunk watches and changes a key of the second region, and counts in the first.
+#[test]
+fn chunks_under_watch_share_turns_and_are_aborted_singly() {
+    let mut cluster = Cluster::hibernating(2, ReadMode::Quorum);
+    let own = |number: u64| Bytes::from(format!("{}-{number}", key(2)));
+    let change = |number| Command::from(Write::Add { cf: Cf::Default, key: own(number), delta: 1 });
+    let mut chunks = Vec::new();
+    // The last two want the same key.
+    for number in (0..100).chain([99]) {
+        let call = cluster.ask(1, Chunk::from(Watch::begin(Cf::Default, own(number)).to_vec()));
+        let watch =
+            Watch::begun(Cf::Default, own(number), cluster.answers[&call].as_ref().unwrap());
+        chunks.push(atomic([watch.unwrap().conditions(), [change(number), add(1)]].concat()));
+    }
+    cluster.ask(1, Chunk::from(vec![change(40)]));
+    let applied = |it: &Cluster| it.raft(it.leader(1)).readable_index(RegionId(1)).0;
+    let (before, calls) = (applied(&cluster), submit(&mut cluster, 1, chunks));
+    cluster.settle();
+    let (mut aborted, mut counted) = (Vec::new(), Vec::new());
+    for (number, call) in calls.enumerate() {
+        use Response::{Changed, Integer};
+        match cluster.answers[&call].as_deref() {
+            Ok([Changed(true), Changed(true), Integer(1), Integer(count)]) => counted.push(*count),
+            Ok([Changed(false)]) => aborted.push(number),
+            other => panic!("{number}: {other:?}"),
+        }
+    }
+    counted.sort_unstable();
+    assert!(matches!(aborted[..], [40, 99 | 100]), "{aborted:?}");
+    assert_eq!(counted, Vec::from_iter(1..=99));
+    assert!(applied(&cluster) - before <= 60, "{} entries", applied(&cluster) - before);
 }
 
 #[test]

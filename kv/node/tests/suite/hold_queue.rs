@@ -2,8 +2,8 @@
 
 use bytes::Bytes;
 use engine::Cf;
-use proto::outcome::Time;
-use proto::peer::StoreId;
+use proto::outcome::{RequestError, Time};
+use proto::peer::{RegionId, StoreId};
 use raft::ReadMode;
 use tinykv_node::{Chunk, Expiry, Read, Report, Request, Response, Write};
 
@@ -90,6 +90,32 @@ fn the_holds_of_a_silent_or_restarted_store_end_before_requests_time_out() {
         cluster.node(leader).report(Report::Connected { store, native: None, peer });
     });
     assert!((9..25).contains(&silent) && (9..25).contains(&restarted), "{silent}, {restarted}");
+}
+
+/// A decided chunk cannot be settled for as long as one of its regions is lost.
+#[test]
+fn keys_expire_while_a_chunk_waits_for_a_lost_region() {
+    let mut cluster = Cluster::open(2, ReadMode::Quorum, None);
+    cluster.sweeps = true;
+    cluster.ticks(50);
+    let (store, entries) =
+        (cluster.leader(1), |it: &Cluster, store| it.raft(store).readable_index(RegionId(1)).0);
+    let before = entries(&cluster, store);
+    cluster.node(store).request(Request::new(put_both(0).into(), DEADLINE_TICKS, 1000));
+    let is_decided = (0..100).any(|_| cluster.round() && entries(&cluster, store) == before + 2);
+    assert!(is_decided);
+    cluster.severed = Some(RegionId(2));
+    cluster.ticks(u64::from(DEADLINE_TICKS) + 10);
+    assert!(matches!(cluster.answers[&1000], Err(RequestError::Undetermined(_))));
+    let (key, expiry) = (format!("{}-brief", key(1)).into(), Expiry::At(Time(1000)));
+    cluster.ask(
+        store,
+        Chunk::from(vec![Write::Put { cf: Cf::Default, key, value: "".into(), expiry }.into()]),
+    );
+    let before = entries(&cluster, store);
+    STORES.into_iter().for_each(|store| cluster.node(store).set_time(Time(5000)));
+    cluster.ticks(20);
+    assert_eq!(entries(&cluster, store), before + 1, "the removal of the expired key");
 }
 
 #[test]

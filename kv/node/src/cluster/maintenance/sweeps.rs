@@ -64,7 +64,7 @@ impl Sweeps {
     pub(super) fn tick<R>(&mut self, Parts { router, shards, out, now }: &mut Parts<'_, R>) {
         let started = *self.started.get_or_insert(now.time);
         let is_due = self.has_more || now.ticks.is_multiple_of(SWEEP_TICKS);
-        if !is_due || self.is_running || shards.has_own_writes() || router.is_resolving() {
+        if !is_due || self.is_running || shards.has_own_writes() {
             return;
         }
         let regions = shards.regions();

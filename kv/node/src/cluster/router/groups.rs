@@ -11,6 +11,8 @@
 //! A group waits for each of its regions, so chunks that meet by chance join only if they have nearly the same ones. Those with
 //! a *hot* key join in any case, and so do whole groups: they would wait for each other anyway.
 
+mod member;
+
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use mark::mark;
@@ -18,15 +20,11 @@ use proto::outcome::{Effect, Failure, Outcome, RequestError, Response};
 use proto::peer::RegionId;
 use proto::store::outcome_bytes;
 
-use crate::cluster::directory::Directory;
-use crate::raw::command::{Chunk, Command, Write};
-use crate::raw::format::encode_key;
+use crate::raw::command::Chunk;
 use crate::raw::hold::Key;
-use crate::raw::span::names_all_keys;
+use member::{Size, combined, divided, is_aborted};
 
-/// Maximum size of a group: its keys, counted once for each command, and its bytes.
-const KEYS_MAX: usize = 512;
-const BYTES_MAX: usize = 1 << 20;
+pub(super) use member::{Member, first_of, regions_of, separate};
 
 /// Bytes of responses that a group aims at, going by the group before it.
 const RESPONSE_BYTES: usize = 8 << 20;
@@ -66,82 +64,12 @@ struct Group<R> {
     regions: BTreeSet<RegionId>,
 }
 
-/// Keys, counted once for each command, and bytes.
-#[derive(Clone, Copy, Debug, Default)]
-struct Size(usize, usize);
-
-/// The atomic chunk of a client, or the first commands of its pipeline.
-#[derive(Debug)]
-pub(super) struct Member<R> {
-    reply: R,
-    chunk: Chunk,
-    deadline: u64,
-    /// Each key once.
-    keys: Vec<Key>,
-    size: Size,
-    regions: BTreeSet<RegionId>,
-}
-
 /// What follows from the end of a group.
 #[derive(Debug)]
 pub(super) struct Ended<R> {
     pub(super) answers: Vec<(R, Outcome)>,
     /// The groups to begin.
     pub(super) next: Vec<Vec<Member<R>>>,
-}
-
-/// Returns the regions of commands, if they can be part of a group. A condition would end the commands of the others, and a
-/// region without a leader would stall them.
-pub(super) fn regions_of(
-    commands: &[Command],
-    directory: &Directory,
-) -> Option<BTreeSet<RegionId>> {
-    let is_plain = |it: &Command| {
-        names_all_keys(it) && !matches!(it, Command::Write(Write::Hold(_) | Write::Expect { .. }))
-    };
-    let led = |(_, key): Key| {
-        let id = directory.region_of(&encode_key(&key))?.id;
-        directory.leader(id).map(|_| id)
-    };
-    commands
-        .iter()
-        .all(is_plain)
-        .then(|| commands.iter().flat_map(Command::keys).map(led).collect())?
-}
-
-/// Returns the first commands of a pipeline that run as one: all read or all write, and the last spans regions, as the first does.
-pub(super) fn first_of<'a>(pipeline: &'a [Command], directory: &Directory) -> &'a [Command] {
-    let (mut len, mut size) = (1, Size::default());
-    for (at, command) in pipeline.iter().enumerate() {
-        size = size.plus(Size(command.keys().len(), command.bytes()));
-        let fits = size.fits() && command.is_read() == pipeline[0].is_read();
-        match regions_of(std::slice::from_ref(command), directory).filter(|_| fits) {
-            None => break,
-            Some(regions) if regions.len() > 1 => len = at + 1,
-            Some(_) => {}
-        }
-    }
-    &pipeline[..len]
-}
-
-impl<R> Member<R> {
-    pub(super) fn new(reply: R, chunk: Chunk, deadline: u64, regions: BTreeSet<RegionId>) -> Self {
-        let mut keys: Vec<Key> = chunk.commands.iter().flat_map(Command::keys).collect();
-        let size = Size(keys.len(), chunk.bytes());
-        keys.sort_unstable();
-        keys.dedup();
-        Member { reply, chunk, deadline, keys, size, regions }
-    }
-
-    /// Whether it has several commands of a pipeline. Its client asks again for those that get no response.
-    fn is_divisible(&self) -> bool {
-        !self.chunk.is_atomic && self.chunk.commands.len() > 1
-    }
-
-    fn halved(mut self) -> Self {
-        self.chunk.commands.truncate(self.chunk.commands.len() / 2);
-        Member::new(self.reply, self.chunk, self.deadline, self.regions)
-    }
 }
 
 impl<R> Default for Groups<R> {
@@ -153,6 +81,10 @@ impl<R> Default for Groups<R> {
 impl<R> Groups<R> {
     /// Lets a chunk wait for the group that has its hottest key. Returns it if it is to begin a group now.
     pub(super) fn join(&mut self, member: Member<R>, now: u64) -> Option<Member<R>> {
+        // It is about to be aborted.
+        if member.watched().any(|key| self.claims.contains_key(key)) {
+            return Some(member);
+        }
         let claimed =
             member.keys.iter().filter_map(|key| Some((self.claims.get(key)?.chunks, key)));
         let hottest = claimed.max();
@@ -182,18 +114,19 @@ impl<R> Groups<R> {
             let claim = self.claims.entry(key.clone()).or_default();
             *claim = Claim { group: number, chunks: claim.chunks + 1 };
         }
-        let commands = members.iter().flat_map(|it| &it.chunk.commands).cloned().collect();
+        let chunk = combined(&members);
         let deadline = members.iter().map(|it| it.deadline).min().expect("a group has members");
         let regions = members.iter().flat_map(|it| &it.regions).copied().collect();
         let (waiting, waiting_since, waiting_size) = Default::default();
         self.running
             .insert(number, Group { members, waiting, waiting_since, waiting_size, regions });
-        (Chunk { commands, is_atomic: true }, deadline)
+        (chunk, deadline)
     }
 
     /// Divides the outcome of a group among its members.
     pub(super) fn end(&mut self, number: u64, outcome: Outcome) -> Ended<R> {
-        let Group { members, mut waiting, waiting_since, waiting_size, .. } = self.remove(number);
+        let Group { mut members, mut waiting, waiting_since, waiting_size, .. } =
+            self.remove(number);
         let next_len = (RESPONSE_BYTES * members.len() / outcome_bytes(&outcome).max(1)).max(1);
         let mut ended = Ended { answers: Vec::new(), next: Vec::new() };
         let is_shared = members.len() > 1;
@@ -206,11 +139,12 @@ impl<R> Groups<R> {
             {
                 members.into_iter().for_each(again);
             }
+            Ok(responses) if is_shared && is_aborted(&members, &responses) => {
+                let half = members.split_off(members.len() / 2);
+                ended.next.extend([members, half]);
+            }
             Ok(responses) => {
-                let mut responses = responses.into_iter();
-                for member in members {
-                    let own: Vec<Response> =
-                        responses.by_ref().take(member.chunk.commands.len()).collect();
+                for (member, own) in divided(members, responses) {
                     // The limit on responses holds for the whole group.
                     let is_cut = own
                         .iter()
@@ -286,16 +220,6 @@ impl<R> Group<R> {
     fn take_waiting(&mut self) -> Vec<Member<R>> {
         self.waiting_size = Size::default();
         std::mem::take(&mut self.waiting)
-    }
-}
-
-impl Size {
-    fn plus(self, Size(keys, bytes): Size) -> Size {
-        Size(self.0 + keys, self.1 + bytes)
-    }
-
-    fn fits(self) -> bool {
-        self.0 <= KEYS_MAX && self.1 <= BYTES_MAX
     }
 }
 

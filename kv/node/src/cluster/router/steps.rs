@@ -12,7 +12,7 @@ use types::layout::ELEMENTS;
 use super::Router;
 use super::atomic::{AtomicChunk, Next};
 use super::backlog::{Part, WINDOW};
-use super::groups::{Member, first_of, regions_of};
+use super::groups::{Member, first_of, regions_of, separate};
 use super::outages::PATIENCE_TICKS;
 use super::pages::PageRead;
 use super::places::Places;
@@ -104,11 +104,13 @@ impl<R> Router<R> {
         }
     }
 
-    /// Routes the chunks of a group as one job.
+    /// Routes the chunks of a group as one job, except those that must run alone.
     pub(super) fn begin_group(&mut self, members: Vec<Member<R>>) {
-        let number = self.numbers.next();
-        let (chunk, deadline) = self.groups.begin(number, members);
-        self.enqueue(chunk.into(), Origin::Group(number), Via::Direct, deadline);
+        for members in separate(members) {
+            let number = self.numbers.next();
+            let (chunk, deadline) = self.groups.begin(number, members);
+            self.enqueue(chunk.into(), Origin::Group(number), Via::Direct, deadline);
+        }
     }
 
     /// Takes the next steps of an atomic chunk, or answers it.
@@ -186,12 +188,13 @@ impl<R> Router<R> {
         }
     }
 
-    /// Finds out what became of chunks whose stores are lost, and ends their holds.
+    /// Finds out what became of chunks whose stores are lost, and ends their holds, unless that is under way.
     pub(in crate::cluster) fn resolve_abandoned(&mut self, abandoned: Vec<(Key, Hold)>) {
         let mut chunks: BTreeMap<HoldId, (Key, Vec<Key>)> = BTreeMap::new();
         for (key, Hold { id, first, .. }) in abandoned {
             chunks.entry(id).or_insert((first, Vec::new())).1.push(key);
         }
+        self.wholes.resolving().for_each(|id| drop(chunks.remove(&id)));
         for (id, (first, keys)) in chunks {
             mark!("the holds of a lost store are ended");
             self.resolve(id, first, keys);

@@ -135,10 +135,13 @@ impl<R> Wholes<R> {
         taken
     }
 
-    /// Whether this store works on an atomic chunk without a client.
-    pub(super) fn has_own(&self) -> bool {
-        self.0.values().any(|it| {
-            matches!(it, Whole::Atomic { caller: Caller { origin: Origin::Own, .. }, .. })
+    /// Returns the atomic chunks on which this store works without a client.
+    pub(super) fn resolving(&self) -> impl Iterator<Item = HoldId> {
+        self.0.values().filter_map(|whole| match whole {
+            Whole::Atomic { caller: Caller { origin: Origin::Own, .. }, chunk, .. } => {
+                Some(chunk.id())
+            }
+            _ => None,
         })
     }
 }
