@@ -278,7 +278,8 @@ impl<R> Shards<R> {
     }
 
     /// Takes a timestamp that was requested during these leaderships.
-    pub(super) fn timestamp_issued(&mut self, ts: Timestamp, during: Vec<Leadership>) {
+    pub(super) fn timestamp_issued(&mut self, ts: Timestamp, mut during: Vec<Leadership>) {
+        during.retain(|(region, ..)| self.core.regions.region(*region).is_some());
         self.core.commit_ts.learn(ts, during);
     }
 
@@ -384,6 +385,10 @@ impl<R> Shards<R> {
         for region in &ready.leader_changes {
             self.reads.release(core, *region, false);
             self.writes.leader_changed(&core.regions, *region);
+        }
+        for gone in ready.region_changes.iter().filter(|it| core.regions.region(**it).is_none()) {
+            core.commit_ts.forget(*gone);
+            self.writes.leader_changed(&core.regions, *gone);
         }
         if !ready.region_changes.is_empty() || !ready.leader_changes.is_empty() {
             self.writes.propose_moved_locks(core);

@@ -73,6 +73,8 @@ pub(super) struct Growth {
     debt: u64,
     /// Stale regions, in the order of their first change.
     stale: VecDeque<RegionId>,
+    /// The same as a set. A region keeps its place while another store leads it.
+    queued: BTreeSet<RegionId>,
     /// Tick before which no stale region is measured.
     stale_not_before: u64,
     /// The stale region that was made due last.
@@ -105,8 +107,6 @@ pub(super) struct Size {
     pub(super) written: u64,
     /// Writes since its last measurement began.
     unmeasured: Written,
-    /// Whether it is among the stale regions.
-    is_stale: bool,
     /// Whether ranges were removed before the measurement that runs.
     had_ranges: bool,
     /// Whether it has kept its size when ranges were removed last.
@@ -125,6 +125,7 @@ impl Growth {
             inherited: BTreeSet::new(),
             debt: 0,
             stale: VecDeque::new(),
+            queued: BTreeSet::new(),
             stale_not_before: 0,
             last_stale: None,
             wanted: BTreeSet::new(),
@@ -149,7 +150,7 @@ impl Growth {
             || deletes.saturating_sub(puts) >= REMOVED_KEYS_MIN.max(size.keys / CHANGE_PART);
         if has_grown || has_shrunk {
             self.due.insert(region);
-        } else if written != Written::default() && !std::mem::replace(&mut size.is_stale, true) {
+        } else if written != Written::default() && self.queued.insert(region) {
             self.stale.push_back(region);
         }
     }
@@ -228,9 +229,9 @@ impl Growth {
         if self.last_stale.is_none_or(|it| !self.due.contains(&it))
             && self.stale_not_before <= parts.now.ticks
             && let Some(region) = self.stale.pop_front()
-            && let Some(size) = self.sizes.get_mut(&region)
+            && self.queued.remove(&region)
+            && let Some(size) = self.sizes.get(&region)
         {
-            size.is_stale = false;
             (self.last_stale, self.stale_not_before) =
                 (Some(region), parts.now.ticks + pause_after(size.bytes));
             self.due.extend((size.unmeasured != Written::default()).then_some(region));

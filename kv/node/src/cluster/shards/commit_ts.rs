@@ -99,6 +99,11 @@ impl CommitTimestamps {
         }
     }
 
+    /// Forgets a region that has left this store.
+    pub(super) fn forget(&mut self, region: RegionId) {
+        self.known.remove(&region);
+    }
+
     /// Whether a chunk has a prewrite whose commit timestamp the region cannot choose yet.
     pub(super) fn lacks_timestamp(
         &mut self,
