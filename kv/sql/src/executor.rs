@@ -44,6 +44,7 @@ use std::collections::VecDeque;
 use std::rc::Rc;
 
 pub(crate) use expr::Evaluator;
+use foldhash::{HashMap, HashMapExt, HashSet, HashSetExt};
 
 use crate::catalog::References;
 use crate::codec::key;
@@ -53,7 +54,6 @@ use crate::function::aggregate::Partial;
 use crate::mode::SqlMode;
 use crate::plan::{Expr, Plan, Scan, Slot, SortKey, lookups_in};
 use crate::store::{Interrupt, NamedLocks, Store, Txn};
-use foldhash::{HashMap, HashMapExt, HashSet, HashSetExt};
 pub(crate) use foreign_keys::{is_new_reference, orphan, parent_key};
 use memory::Reservation;
 

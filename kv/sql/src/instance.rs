@@ -129,6 +129,7 @@ impl Instance {
     pub fn clean_up(&self) -> Result<()> {
         let editor = self.editor(Duration::from_millis(100), &self.stopping);
         cleanup::run(&editor)?;
+        self.store.forget_dropped_tables();
         Ok(self.garbage.remove(&editor)?)
     }
 

@@ -5,8 +5,7 @@
 //! batch, it raises the counter's *floor* to it; and a statement that generates values reads the floor in its snapshot.
 //! If that is too old to show the raise, it cannot show the row either, and the two writes of its key conflict.
 
-use std::collections::{BTreeMap, HashMap};
-
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
 
 use parking_lot::Mutex;
@@ -76,7 +75,26 @@ impl Store {
 
     /// Forgets a temporary table's counter, and its batch of handles.
     pub(crate) fn forget_counter(&self, counter: u64, table: u64) {
-        self.counters.lock().retain(|id, _| ![counter, !table].contains(id));
+        let mut batches = self.counters.lock();
+        batches.remove(&counter);
+        batches.remove(&!table);
+    }
+
+    /// Forgets what this server keeps about tables that are no longer in the cached catalog. A lost batch only leaves a gap.
+    pub(crate) fn forget_dropped_tables(&self) {
+        // These come first, so that the catalog has each of their tables that still exists.
+        let mut counters: HashSet<u64> = self.counters.lock().keys().copied().collect();
+        let mut changed = self.statistics.changed_tables();
+        for table in self.cached_catalog().tables.values() {
+            let of_copy = table.copy_id.into_iter().flat_map(|it| [it, !it]);
+            for id in [table.counter_id, !table.id].into_iter().chain(of_copy) {
+                counters.remove(&id);
+            }
+            changed.remove(&table.id);
+        }
+        let is_temporary = |id: u64| id.min(!id) >= TEMPORARY_IDS;
+        self.counters.lock().retain(|id, _| is_temporary(*id) || !counters.contains(id));
+        self.statistics.forget_changes(&changed);
     }
 }
 

@@ -56,6 +56,14 @@ impl Known {
         }
     }
 
+    pub(super) fn changed_tables(&self) -> BTreeSet<u64> {
+        self.changes.lock().keys().copied().collect()
+    }
+
+    pub(super) fn forget_changes(&self, tables: &BTreeSet<u64>) {
+        self.changes.lock().retain(|id, _| !tables.contains(id));
+    }
+
     fn is_due(&self, table: &Table) -> bool {
         let changes = self.changes.lock().get(&table.id).copied().unwrap_or(0);
         let is_old = |it: &Arc<Statistics>| {
@@ -97,7 +105,6 @@ impl Store {
         let exists: BTreeSet<u64> = catalog.tables.values().map(|it| it.id).collect();
         self.statistics.wanted.lock().retain(|id| exists.contains(id));
         self.statistics.analyzed.lock().retain(|id| exists.contains(id));
-        self.statistics.changes.lock().retain(|id, _| exists.contains(id));
         for dropped in all.keys().filter(|id| !exists.contains(id)) {
             self.write_statistics(options, *dropped, None)?;
         }

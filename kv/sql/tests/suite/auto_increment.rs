@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 
 use rand::prelude::*;
-use sql::Session;
+use sql::{Options, Session};
 
-use crate::cluster::{Stores, execute, run};
+use crate::cluster::{Stores, connect, execute, run};
 
 /// Returns sessions of two servers. The first has inserted id 1, and holds the ids after it.
 fn two_servers(keys: &str) -> [Session; 2] {
@@ -30,6 +30,22 @@ fn a_generated_id_never_meets_a_row_of_another_server() {
             assert_eq!(run(&mut a, insert), "1 affected, id 3", "{insert} with {keys}");
             assert_eq!(run(&mut a, "SELECT * FROM t ORDER BY id"), "1 | 1\n2 | 2\n3 | 3");
         }
+    }
+}
+
+#[test]
+fn the_cleanup_after_a_drop_leaves_the_ids_of_other_tables_alone() {
+    let server = Stores::new(4).server(Options::default(), |_| true);
+    let mut session = connect(&server);
+    for (kind, name) in [("", "kept"), ("TEMPORARY", "brief"), ("", "dropped")] {
+        let create = format!("CREATE {kind} TABLE {name} (id INT AUTO_INCREMENT, KEY (id))");
+        execute(&mut session, &format!("{create}; INSERT INTO {name} VALUES (NULL)")).unwrap();
+    }
+    execute(&mut session, "DROP TABLE dropped").unwrap();
+    server.clean_up().unwrap();
+    for name in ["kept", "brief"] {
+        let script = format!("INSERT INTO {name} VALUES (NULL); SELECT id FROM {name} ORDER BY id");
+        assert_eq!(run(&mut session, &script), "1\n2", "{name}");
     }
 }
 
