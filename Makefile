@@ -207,7 +207,7 @@ test-full-disk: ## fill disks, alone and in a cluster, and make room again (moun
 	$(call TEST_OUTSIDE,DISK_MIB="$(DISK_MIB)" unshare --map-root-user --mount) full_disk_mounted:: $(ARGS)
 
 # The Redis protocol. ARGS chooses the server: --stores 5, --sync always, --port 6380 or --redis.
-.PHONY: test-redis-suite test-redis-differential test-redis-pipelines test-redis-scripts test-redis-programs bench-redis-programs redis-release
+.PHONY: test-redis-suite test-redis-differential test-redis-pipelines test-redis-scripts test-redis-programs bench-redis-programs bench-redis-crowds redis-release
 REDIS_PYTHON = BIN=target/release $(PYTHON) -B
 
 redis-release:
@@ -230,6 +230,9 @@ test-redis-programs: redis-release ## run Celery, Sidekiq, BullMQ and other prog
 
 bench-redis-programs: redis-release ## compare the rates of BullMQ, a rate limiter and blocking pops with redis-server (ARGS='--stores 3')
 	PYTHONPATH=kv/bench/kit $(REDIS_PYTHON) $(REDIS_TESTS)/rates.py $(ARGS)
+
+bench-redis-crowds: redis-release ## the rates of 48 and of 2,400 clients that contend for keys (ARGS='--stores 3 --only mset-hot')
+	PYTHONPATH=kv/bench/kit $(REDIS_PYTHON) $(REDIS_TESTS)/crowds.py $(ARGS)
 
 # The SQL server.
 .PHONY: test-sql test-sql-interop test-sql-programs test-sql-differential sqllogictest faults-sql

@@ -59,6 +59,7 @@ pub const ALL: &[Suite] = &[
         "Queues, a rate limiter and a cache beside Redis",
         &[("ARGS", "--runs 1")],
     ),
+    suite("redis-crowds", "Thousands of Redis clients beside dozens", &[("ARGS", "--seconds 1")]),
     suite("pools", "Server threads and read pools", &[("RUNS", "1")]),
     suite(
         "cluster",
