@@ -176,6 +176,11 @@ pub trait Process: Sized {
         Vec::new()
     }
 
+    /// Returns the stores of the incoming and the outgoing voters, if it has a group in a joint configuration.
+    fn joint_voters(&self, _group: u64) -> Option<[Vec<Place>; 2]> {
+        None
+    }
+
     /// Does what an operator wants, if it leads the group.
     fn admin(&mut self, _admin: &Admin, _clock: Shown) {}
 

@@ -433,6 +433,17 @@ impl Process for Store {
         regions.filter_map(|region| self.log(region)).collect()
     }
 
+    fn joint_voters(&self, group: u64) -> Option<[Vec<Place>; 2]> {
+        let key = raftstore::format::region_key(RegionId(group), b'r');
+        let stored = self.disk.engine.get(engine::Cf::Raft, &key).ok()??;
+        let state = raftstore::format::RegionState::decode(&stored)?;
+        let voters = Some(&state.membership.voters).filter(|it| it.is_joint())?;
+        Some([&voters.incoming, &voters.outgoing].map(|half| {
+            let peers = state.region.peers.iter().filter(|it| half.contains(it.id));
+            peers.map(|it| it.store.0).collect()
+        }))
+    }
+
     fn admin(&mut self, admin: &Admin, clock: Shown) {
         self.clock(clock);
         self.operate(admin);

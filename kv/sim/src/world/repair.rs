@@ -34,16 +34,29 @@ impl<P: Process> World<'_, P> {
         };
         let groups: BTreeSet<u64> =
             logs.iter().flat_map(|(_, logs)| logs.iter().map(|log| log.group)).collect();
-        groups.into_iter().find_map(|group| unrecoverable(&of(group)))
+        groups.into_iter().find_map(|group| {
+            let halves = |store| self.stores[&store].program.as_ref()?.joint_voters(group);
+            unrecoverable(&of(group), halves)
+        })
     }
 }
 
-/// Explains why no leader can be elected in a group, if damage is the cause. `logs` covers all running stores.
-fn unrecoverable(logs: &[(Place, Log)]) -> Option<String> {
-    let (_, newest) = logs.iter().max_by_key(|(_, log)| (log.applied, log.voters.len()))?;
+/// Explains why no leader can be elected in a group, if damage is the cause. `logs` covers all running stores, and `halves`
+/// returns the joint configuration that one of them is in.
+fn unrecoverable(
+    logs: &[(Place, Log)],
+    halves: impl Fn(Place) -> Option<[Vec<Place>; 2]>,
+) -> Option<String> {
+    let (furthest, newest) = logs.iter().max_by_key(|(_, log)| (log.applied, log.voters.len()))?;
     let voters: Vec<&(Place, Log)> =
         logs.iter().filter(|(store, _)| newest.voters.contains(store)).collect();
-    let quorum = newest.voters.len() / 2 + 1;
+    let halves = halves(*furthest).map_or_else(|| vec![newest.voters.clone()], Vec::from);
+    let have_quorum = |agrees: &dyn Fn(&Log) -> bool| {
+        halves.iter().all(|half| {
+            let agreeing = voters.iter().filter(|(store, log)| half.contains(store) && agrees(log));
+            agreeing.count() > half.len() / 2
+        })
+    };
     let last = |log: &Log| log.entries.last().map_or((0, 0), |held| (held.term, held.index));
     // Finds a damaged entry that a store needs in order to lead and cannot fetch.
     let lacks = |log: &Log| {
@@ -51,10 +64,8 @@ fn unrecoverable(logs: &[(Place, Log)]) -> Option<String> {
             |held: &&Held| held.index > log.applied || (held.term, held.index) == last(log);
         log.entries.iter().filter(needed).find(|held| !held.sound && !has_copy(logs, held)).copied()
     };
-    let votes_for =
-        |candidate: &Log| voters.iter().filter(|(_, log)| last(log) <= last(candidate)).count();
-    let can_lead = |log: &Log| lacks(log).is_none() && votes_for(log) >= quorum;
-    if voters.len() < quorum || voters.iter().any(|(_, log)| can_lead(log)) {
+    let can_lead = |log: &Log| lacks(log).is_none() && have_quorum(&|it| last(it) <= last(log));
+    if !have_quorum(&|_| true) || voters.iter().any(|(_, log)| can_lead(log)) {
         return None;
     }
     let damaged: Vec<String> = voters
@@ -104,7 +115,7 @@ mod tests {
     }
 
     fn is_lost(voters: u64, texts: &[&str]) -> bool {
-        unrecoverable(&logs(voters, texts)).is_some()
+        unrecoverable(&logs(voters, texts), |_| None).is_some()
     }
 
     #[test]
@@ -119,6 +130,13 @@ mod tests {
     fn a_majority_without_the_entry_goes_on_without_it() {
         assert!(!is_lost(3, &["1", "1 1!", "1"]));
         assert!(!is_lost(5, &["1", "1", "1", "1 2!", "1 2!"]));
+    }
+
+    #[test]
+    fn a_joint_configuration_needs_a_majority_of_each_half() {
+        let logs = logs(3, &["1", "1 1!", "1"]);
+        assert!(unrecoverable(&logs, |_| Some([vec![2, 3], vec![1, 3]])).is_some());
+        assert!(unrecoverable(&logs, |_| Some([vec![1, 2, 3], vec![1, 3]])).is_none());
     }
 
     #[test]
@@ -149,6 +167,6 @@ mod tests {
     fn what_is_applied_is_not_lost() {
         let mut logs = logs(3, &["1 1!", "1"]);
         logs[1].1.applied = 2;
-        assert_eq!(unrecoverable(&logs), None);
+        assert_eq!(unrecoverable(&logs, |_| None), None);
     }
 }
