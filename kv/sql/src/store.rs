@@ -2,6 +2,7 @@
 //!
 //! A session waits here, as a [fiber] or on a thread of its own, while a runtime does the IO.
 
+mod ahead;
 mod buffer;
 mod commit;
 mod counter;

@@ -2,6 +2,8 @@
 //!
 //! Ranges are cut at the bounds of regions into lanes. Once a scan has shown that it goes on, the first lanes are read in
 //! parallel, each a little ahead of the consumer. Their requests belong to the cursor, so dropping it cancels them.
+//! Those that it does not wait for go on in the background. If nobody polled one, it could keep its turn for a timestamp, which
+//! all sessions share.
 //! One request with a program also takes the following lanes of its region along, since lookups are mostly short.
 
 use std::collections::VecDeque;
@@ -11,10 +13,11 @@ use std::ops::Range;
 use std::task::{Context, Poll};
 
 use bytes::Bytes;
-use client::{Page, Pending, Timestamp};
+use client::{Page, Timestamp};
 use expr::program::narrowed;
 
 use super::Store;
+use super::ahead::Ahead;
 use super::buffer::ENTRY_BYTES;
 use super::txn::{BATCH_KEYS, Txn};
 use crate::codec::key;
@@ -58,7 +61,7 @@ pub(crate) struct Cursor {
 struct Lane {
     /// The part that has not arrived.
     rest: Range<Bytes>,
-    request: Option<Pending<'static, client::Result<Page>>>,
+    request: Option<Ahead<Page>>,
     /// The ranges of the following lanes that the request covers as well.
     bundled: Vec<Range<Bytes>>,
     has_begun: bool,
@@ -159,6 +162,8 @@ impl Cursor {
             let ts = txn.snapshot()?;
             let fetched = txn.wait(poll_fn(|context| self.poll(&txn.store, ts, context)));
             txn.requests += std::mem::take(&mut self.requests);
+            let first = &mut self.lanes[0].request;
+            *first = first.take().map(|it| it.detached(&txn.store));
             fetched?;
         }
         (self.page_size, self.patience) =
@@ -189,7 +194,7 @@ impl Cursor {
         while let Some(lane) = self.lanes.get_mut(at).filter(|_| at < width) {
             let has_room =
                 lane.pages.is_empty() || (self.patience == 0 && lane.bytes < AHEAD_BYTES);
-            match lane.request.as_mut().map(|it| it.as_mut().poll(context)) {
+            match lane.request.as_mut().map(|it| it.poll(context)) {
                 None if has_room && !lane.rest.is_empty() => self.request(at, store, ts),
                 Some(Poll::Ready(page)) => {
                     lane.request = None;
@@ -223,7 +228,8 @@ impl Cursor {
         let (snapshot, limit) = (store.txns.snapshot(ts), self.page_size as u32);
         let request =
             async move { snapshot.page_with(range, limit, is_reverse, program.as_ref()).await };
-        self.lanes[at].request = Some(Box::pin(request));
+        let request = Ahead::Polled(Box::pin(request));
+        self.lanes[at].request = Some(if at == 0 { request } else { request.detached(store) });
         self.requests += 1;
         if let Some(beyond) = beyond {
             self.lanes.insert(at + 1, Lane::new(beyond));

@@ -232,6 +232,20 @@ fn the_wait_for_a_turn_counts_towards_the_lock_wait_timeout() {
     assert_eq!(world.counters(), "120,0,0");
 }
 
+/// A request that nobody drove could keep the server's turn for timestamps, or its places in a connection.
+#[test]
+fn the_requests_of_a_scan_go_on_while_its_session_waits_for_something_else() {
+    let mut world = World::new();
+    let rows = Vec::from_iter((0..900).map(|id| format!("({id})"))).join(",");
+    let script = format!("CREATE TABLE big (id INT PRIMARY KEY); INSERT INTO big VALUES {rows}");
+    execute(&mut world.other, &script).unwrap();
+    world.stores.split(150);
+    execute(&mut world.other, "SELECT GET_LOCK('gate', 0)").unwrap();
+    world.server.start("SELECT id, IF(id = 300, GET_LOCK('gate', 100), 0) FROM big");
+    world.server.rounds(100);
+    assert_eq!((world.server.results(), world.server.open_scans()), (vec![None], 0));
+}
+
 #[test]
 fn workers_of_a_queue_skip_the_rows_of_the_others_without_a_request() {
     const PICK: &str = "BEGIN; SELECT id FROM t ORDER BY id LIMIT 1 FOR UPDATE SKIP LOCKED";

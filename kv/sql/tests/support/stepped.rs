@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use client::{Cluster, Pending};
 use parking_lot::Mutex;
+use proto::txn::Read;
 use proto::{Request, Response};
 use sql::{Fiber, Instance, Options, Session};
 
@@ -37,6 +38,8 @@ struct SteppedLink {
     /// Number of times that timers have expired.
     expiries: AtomicU64,
     tasks: Mutex<Vec<Pending<'static, ()>>>,
+    /// Each scan that is under way has a reference.
+    scans: Arc<()>,
 }
 
 impl Stepped {
@@ -54,6 +57,7 @@ impl Stepped {
             rounds: AtomicU64::new(0),
             expiries: AtomicU64::new(0),
             tasks: Mutex::default(),
+            scans: Arc::default(),
         });
         let server = Instance::open(link.clone(), RUNTIME.handle().clone(), Options::default(), "");
         Stepped { link, server: server.expect("the cluster is up"), statements: Vec::new() }
@@ -106,6 +110,11 @@ impl Stepped {
         panic!("stuck at {:?}", self.results());
     }
 
+    /// Returns the number of requests of scans that have begun, and have no answer yet.
+    pub fn open_scans(&self) -> usize {
+        Arc::strong_count(&self.link.scans) - 1
+    }
+
     /// Ends all sleeps that have begun.
     pub fn expire_timers(&self) {
         self.link.expiries.fetch_add(1, Ordering::Relaxed);
@@ -134,6 +143,8 @@ impl Cluster for SteppedLink {
     fn send(&self, request: Request) -> Pending<'_, client::Result<Response>> {
         Box::pin(async move {
             if self.is_stepping.load(Ordering::Relaxed) {
+                let is_scan = matches!(request, Request::TxnRead(Read::Scan { .. }));
+                let _counted = is_scan.then(|| self.scans.clone());
                 next(&self.rounds).await;
             }
             self.inner.send(request).await
