@@ -19,6 +19,7 @@ mod requests;
 
 mod async_commit;
 mod lanes;
+mod lock_request;
 mod locks;
 mod routing;
 mod snapshot;
@@ -87,6 +88,8 @@ pub struct Transaction {
     lock_wait: Duration,
     /// See [`Transaction::allow_memory_locks`].
     allows_memory_locks: bool,
+    /// Whether it has used [`Transaction::lock_many`].
+    has_unremembered_locks: bool,
     /// See [`Transaction::order_by_start`].
     is_ordered_by_start: bool,
     /// See [`Transaction::extend_lease_only_if`].
@@ -203,6 +206,7 @@ impl Transactions {
             keep_alive,
             lock_wait,
             allows_memory_locks: false,
+            has_unremembered_locks: false,
             is_ordered_by_start: false,
             lease_condition: None,
             begun,
@@ -367,6 +371,7 @@ impl Transaction {
             keys,
             start_ts,
             for_update_ts: is_known.then(|| self.for_update_ts.max(start_ts)),
+            unsure: self.maybe_locked.clone(),
         }
     }
 }
@@ -374,7 +379,7 @@ impl Transaction {
 impl Drop for Transaction {
     fn drop(&mut self) {
         let release = self.take_locks();
-        if !release.keys.is_empty() {
+        if !(release.keys.is_empty() && release.unsure.is_empty()) {
             self.snapshot.txns().release_later(release);
         }
     }

@@ -135,7 +135,7 @@ impl Patience {
     }
 
     /// Whether it has the least limit, which only lets a commit in progress finish.
-    fn never_waits(&self) -> bool {
+    pub(super) fn never_waits(&self) -> bool {
         self.limit == Some(WAIT_MIN)
     }
 
@@ -241,7 +241,10 @@ impl Transactions {
                 }
             }
         }
-        if is_alive && !patience.is_queued {
+        if !is_alive {
+            // The next request must not wait for a further lock that its holder has left.
+            patience.told = None;
+        } else if !patience.is_queued {
             self.cluster.sleep(patience.next_pause()).await;
         }
         Ok(())

@@ -8,35 +8,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use bytes::Bytes;
-use proto::txn::{ConflictReason, KeyError, PessimisticLock, ReadPoint, Response, Timestamp};
+use proto::txn::{KeyError, ReadPoint, Timestamp};
 
-use super::locks::{KeepAlive, LOCK_TTL_MS, Patience, STEP_KEYS};
-use super::requests::unexpected;
+use super::lock_request::{Granted, OnNewer, is_newer_version};
+use super::locks::{KeepAlive, STEP_KEYS};
 use super::{Change, Transaction};
 use crate::error::{Error, Result};
 
 /// Maximum number of keys of a request that a leader keeps in memory.
 const MEMORY_KEYS: usize = 64;
-
-/// Locks that were granted.
-struct Granted {
-    /// A timestamp since which the keys are unchanged.
-    since: Timestamp,
-    values: Vec<Option<Bytes>>,
-    /// Whether a change of the leader cannot lose them.
-    is_durable: bool,
-}
-
-/// How a request for locks treats a version that is newer than its timestamp.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum OnNewer {
-    /// It locks that version.
-    Take,
-    /// It fails, and a second request locks that version.
-    Retry,
-    /// It fails.
-    Fail,
-}
 
 impl Transaction {
     /// Locks a key until this transaction ends, and reads its latest value. If another transaction holds the lock,
@@ -131,7 +111,7 @@ impl Transaction {
     pub async fn lock_many(&mut self, keys: &[Bytes], read_ts: Timestamp) -> Result<bool> {
         let (primary, others) = keys.split_at(keys.len().min(self.primary.is_none().into()));
         let mut is_unchanged = self.lock_keys(primary, read_ts).await?;
-        self.allows_memory_locks = false;
+        (self.allows_memory_locks, self.has_unremembered_locks) = (false, true);
         let others: Vec<Bytes> =
             others.iter().filter(|it| !self.is_in_memory(it)).cloned().collect();
         for keys in others.chunks(STEP_KEYS) {
@@ -256,75 +236,4 @@ impl Transaction {
         }
         granted
     }
-
-    async fn request_locks(
-        &mut self,
-        keys: &[Bytes],
-        read_ts: Option<Timestamp>,
-        on_newer: OnNewer,
-    ) -> Result<Granted> {
-        let mut takes_newest = on_newer == OnNewer::Take;
-        self.check_failure()?;
-        let (txns, start_ts) = (self.snapshot.txns().clone(), self.start_ts());
-        let mut patience = Patience::in_queue(start_ts).at_most(self.lock_wait);
-        let (since, values) = loop {
-            let (now, age_ms) = match self.age() {
-                Some(age) => (start_ts, age.as_millis() as u64),
-                None => txns.timestamp().await.map(|now| (now, start_ts.ms_until(now)))?,
-            };
-            let for_update_ts = read_ts.unwrap_or(now);
-            let request = PessimisticLock {
-                keys: keys.to_vec(),
-                primary: self.primary.as_ref().unwrap_or(&keys[0]).clone(),
-                start_ts,
-                ttl_ms: LOCK_TTL_MS + age_ms,
-                for_update_ts,
-                returns_values: read_ts.is_none(),
-                only_if_exists: false,
-                wait_ms: patience.wait_ms(),
-                takes_newest,
-            };
-            let latest_ms = age_ms + request.wait_ms;
-            match txns.step(request.into()).await? {
-                Response::Locked { for_update_ts, values } => break (for_update_ts, values),
-                Response::Values(values) if !takes_newest => break (for_update_ts, values),
-                Response::Done if !takes_newest && read_ts.is_some() => {
-                    break (for_update_ts, Vec::new());
-                }
-                Response::Failed(mut errors) => {
-                    if !std::mem::replace(&mut takes_newest, true) && on_newer == OnNewer::Retry {
-                        errors.retain(|it| !is_newer_version(it));
-                    }
-                    let age_ms = self.age().map_or(latest_ms, |age| age.as_millis() as u64);
-                    // After a newer version, too, the next request is likely to meet a lock.
-                    if !patience.trust(&errors, start_ts.after_ms(age_ms)) {
-                        self.overcome(errors, &mut patience).await?;
-                    }
-                }
-                _ => return Err(unexpected()),
-            }
-        };
-        self.for_update_ts = self.for_update_ts.max(since);
-        Ok(Granted { since, values, is_durable: takes_newest })
-    }
-
-    /// Resolves the locks that a request has met, or waits for them.
-    async fn overcome(&mut self, errors: Vec<KeyError>, patience: &mut Patience) -> Result<()> {
-        if errors.is_empty() {
-            return Ok(());
-        }
-        let txns = self.snapshot.txns().clone();
-        match Box::pin(txns.resolve(errors, patience)).await {
-            Err(Error::Conflict { source: deadlock @ KeyError::Deadlock { .. } }) => {
-                // The others of the cycle must not have to wait until the caller drops it.
-                txns.release_later(self.take_locks());
-                Err(self.failure.insert(deadlock).clone().into())
-            }
-            resolved => resolved,
-        }
-    }
-}
-
-fn is_newer_version(error: &KeyError) -> bool {
-    matches!(error, KeyError::WriteConflict { reason: ConflictReason::Pessimistic, .. })
 }

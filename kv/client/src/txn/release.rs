@@ -17,11 +17,27 @@ pub(super) struct Release {
     pub(super) start_ts: Timestamp,
     /// The latest timestamp of the locks if all are pessimistic; `None` leaves rollback records.
     pub(super) for_update_ts: Option<Timestamp>,
+    /// Keys that failed requests may have locked. A prewrite of one of them stays.
+    pub(super) unsure: Vec<Bytes>,
 }
 
 impl Transactions {
     pub(super) async fn release(self, release: Release) -> Result<()> {
-        let Release { keys, start_ts, for_update_ts } = release;
+        let Release { keys, start_ts, for_update_ts, unsure } = release;
+        self.unlock(&keys, start_ts, for_update_ts).await?;
+        if !unsure.is_empty() {
+            self.unlock(&unsure, start_ts, Some(self.timestamp().await?)).await?;
+        }
+        Ok(())
+    }
+
+    /// Removes the pessimistic locks up to `for_update_ts`, or without that rolls the keys back.
+    pub(super) async fn unlock(
+        &self,
+        keys: &[Bytes],
+        start_ts: Timestamp,
+        for_update_ts: Option<Timestamp>,
+    ) -> Result<()> {
         for keys in keys.chunks(STEP_KEYS).map(<[Bytes]>::to_vec) {
             let step = match for_update_ts {
                 Some(for_update_ts) => Write::PessimisticRollback { keys, start_ts, for_update_ts },
@@ -44,11 +60,11 @@ impl Transactions {
 
     /// Rolls back keys that may have been prewritten.
     pub(super) async fn roll_back(&self, keys: Vec<Bytes>, start_ts: Timestamp) -> Result<()> {
-        self.clone().release(Release { keys, start_ts, for_update_ts: None }).await
+        self.unlock(&keys, start_ts, None).await
     }
 
     /// The same in the background.
     pub(super) fn roll_back_later(&self, keys: Vec<Bytes>, start_ts: Timestamp) {
-        self.release_later(Release { keys, start_ts, for_update_ts: None });
+        self.release_later(Release { keys, start_ts, for_update_ts: None, unsure: Vec::new() });
     }
 }
