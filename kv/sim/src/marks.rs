@@ -137,6 +137,7 @@ pub const PRODUCT: &[&str] = &[
     "a lost write was not executed, and is repeated",
     "a write misses the window of its ticket",
     "an atomic chunk loses a step, and begins again",
+    "an atomic chunk frees its keys while a region has no leader",
     "a leader does not know who has read, and a commit has two phases",
     "a learner becomes a voter",
     "a new scheduler is told of all regions",
