@@ -54,7 +54,7 @@ impl Appender {
                 break;
             }
         }
-        if bytes == 0 {
+        if ops.items.is_empty() {
             plan.rewrite.pop();
             return Ok(true);
         }
