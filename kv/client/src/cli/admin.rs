@@ -221,8 +221,8 @@ impl Command {
                 (AdminRequest::Locate { key }, &LOCATED)
             }
             Command::TransferLeader { region, to } => {
-                let request = AdminRequest::TransferLeader { region: *region, store: *to };
-                (request, &["region", "asked_to_lead", "leads"])
+                let answer = transfer_leader(global, *region, *to).await?;
+                return Ok((answer, &["region", "asked_to_lead", "leads"]));
             }
             Command::AddPeer { region, store, learner } => {
                 let (region, store, learner) = (*region, *store, *learner);
@@ -249,12 +249,7 @@ impl Command {
             }
         };
         let answer = match changes_membership(&request) {
-            true => {
-                // No retries in the client, so that the last error can be reported on timeout.
-                let options = Options { retries: 0, ..global.options() };
-                let client = Client::connect(&global.addr, options).await?;
-                carry_out(&client, &request, global.timeout).await?
-            }
+            true => change_membership(global, &request).await?,
             false => ask(&global.connect().await?, request).await?,
         };
         Ok((answer, columns))
@@ -277,6 +272,26 @@ async fn change_schedulers(global: &Global, store: u64, adds: bool) -> anyhow::R
 
 /// Time between two requests for the next step of a change.
 const STEP: Duration = Duration::from_millis(100);
+
+/// Asks the stores, which need no scheduler for it. If the server has no peer of the region, the scheduler knows where it is.
+async fn transfer_leader(global: &Global, region: u64, store: u64) -> anyhow::Result<Value> {
+    let result = change_membership(global, &AdminRequest::TransferLeader { region, store }).await;
+    if let Err(error) = &result
+        && let Some(Error::Rejected(_)) = error.downcast_ref()
+        && let Ok(Some(scheduler)) = placement::scheduler(global).await
+    {
+        let operation = Operation::TransferLeader { region: RegionId(region), to: StoreId(store) };
+        placement::operate(global, &scheduler, operation, true).await?;
+        return Ok(json!({ "region": region, "asked_to_lead": store, "leads": true }));
+    }
+    result
+}
+
+async fn change_membership(global: &Global, request: &AdminRequest) -> anyhow::Result<Value> {
+    // No retries in the client, so that the last error can be reported on timeout.
+    let client = Client::connect(&global.addr, Options { retries: 0, ..global.options() }).await?;
+    carry_out(&client, request, global.timeout).await
+}
 
 /// Interval between progress messages while a peer is added.
 const PROGRESS: Duration = Duration::from_secs(5);

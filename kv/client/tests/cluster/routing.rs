@@ -51,8 +51,11 @@ fn is_not_forwarded(kind: &str, write: impl AsyncFn(&Client)) {
     let regions =
         || -> Vec<Value> { serde_json::from_str(&running.client("--json admin regions")).unwrap() };
     wait_until("it is split", || regions().len() == KEYS.len());
-    for (region, store) in regions().iter().zip(1..) {
-        running.client(&format!("admin transfer-leader {} --to {store}", region["id"]));
+    let members: Value = serde_json::from_str(&running.client("--json admin members")).unwrap();
+    // The scheduler has no peer of any region.
+    let asked = [members[0]["address"].as_str().unwrap(), &running.native, &running.native];
+    for ((region, store), address) in regions().iter().zip(1..).zip(asked) {
+        running.client_at(address, &format!("admin transfer-leader {} --to {store}", region["id"]));
     }
     wait_until("each store leads one", || {
         regions().iter().zip(1..).all(|(it, store)| it["leader_store"] == store)
