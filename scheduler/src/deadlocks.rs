@@ -7,8 +7,8 @@
 //! ```
 //!
 //! The locks of a cycle may be in any regions, so all waits are reported to the scheduler, and waiters repeat
-//! their reports. A finished wait expires; until then it is harmless, since the awaited transaction has ended
-//! and waits for no other. A new leader learns the waits from the repeated reports.
+//! their reports. A finished wait expires. Until then it is mostly harmless, since the awaited transaction has ended
+//! and waits for no other; our client checks the locks of a cycle before it gives up. A new leader learns the waits from the repeated reports.
 
 use std::collections::{BTreeMap, VecDeque};
 

@@ -76,6 +76,9 @@ pub struct Transaction {
     maybe_locked: Vec<Bytes>,
     /// Keys whose locks were refused. A late copy of such a request may still be granted.
     refused: BTreeSet<Bytes>,
+    /// Keys whose locks it has given up in order to wait for an earlier one. It locks them again at this timestamp or later,
+    /// which a late copy of the release leaves alone.
+    yielded: BTreeMap<Bytes, Timestamp>,
     /// Read set; `None` unless the transaction is serializable.
     reads: Option<Reads>,
     /// Timestamp of the newest pessimistic lock; zero without one.
@@ -200,6 +203,7 @@ impl Transactions {
             failure: None,
             maybe_locked: Vec::new(),
             refused: BTreeSet::new(),
+            yielded: BTreeMap::new(),
             reads,
             for_update_ts,
             primary,

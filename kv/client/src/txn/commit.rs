@@ -71,7 +71,7 @@ impl Transaction {
         let _keep_alive = self
             .keep_alive
             .take()
-            .unwrap_or_else(|| KeepAlive::start(&txns, primary.clone(), start_ts));
+            .unwrap_or_else(|| KeepAlive::start(&txns, primary.clone(), (start_ts, self.begun)));
         let prewrite = Prewrite {
             mode: txns.mode_of(protocol, &mutations, &primary),
             primary,

@@ -64,7 +64,8 @@ impl LargeCommit {
         let (start_ts, for_update_ts) = (txn.start_ts(), txn.for_update_ts);
         let is_first = txn.primary.is_none();
         let primary = txn.primary.get_or_insert(first).clone();
-        txn.keep_alive.get_or_insert_with(|| KeepAlive::start(txns, primary.clone(), start_ts));
+        let start = (start_ts, txn.begun);
+        txn.keep_alive.get_or_insert_with(|| KeepAlive::start(txns, primary.clone(), start));
         for mutation in &mut mutations {
             mutation.is_locked = txn.writes.remove(&mutation.key).is_some_and(|it| it.needs_lock);
         }

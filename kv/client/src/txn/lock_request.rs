@@ -2,7 +2,7 @@
 //!
 //! Programs avoid deadlocks by locking keys in one order. A region grants all keys of a request or none, but several regions
 //! are asked at once. So a request that meets another transaction's lock gives up what it has got, and never waits while it
-//! has a later key.
+//! has a later key. Within one region it does so too after a first wait, since its keys may never be free at the same time.
 //!
 //! ```text
 //!   keys   a      b         c
@@ -16,12 +16,18 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
-use proto::txn::{ConflictReason, KeyError, LockKind, PessimisticLock, Response, Timestamp};
+use proto::scheduler::Request;
+use proto::txn::{
+    ConflictReason, KeyError, LockInfo, LockKind, PessimisticLock, Response, Timestamp, WaitFor,
+};
 
 use super::Transaction;
 use super::locks::{LOCK_TTL_MS, Patience};
-use super::requests::unexpected;
+use super::requests::{Transactions, unexpected};
 use crate::error::{Error, Result};
+
+/// Maximum number of keys of a refusal whose waits are withdrawn.
+const WAITS_MAX: usize = 4;
 
 /// Locks that were granted.
 pub(super) struct Granted {
@@ -43,19 +49,23 @@ pub(super) enum OnNewer {
     Fail,
 }
 
-/// The parameters of a request beside its keys.
-#[derive(Clone, Copy)]
-struct Terms {
-    /// `None` means the start of the transaction, or a later timestamp.
-    for_update_ts: Option<Timestamp>,
-    returns_values: bool,
-    on_newer: OnNewer,
-}
-
 enum Attempt {
     Granted(Granted),
     /// It would have to wait for the key at this position, and may have locked others.
     Blocked(usize),
+}
+
+/// What an attempt has waited for.
+struct Waits<'a> {
+    txns: &'a Transactions,
+    waiter: Timestamp,
+    patience: Patience,
+    /// The scheduler keeps a wait for seconds, so those for these keys are withdrawn if the attempt fails or is dropped.
+    keys: BTreeSet<Bytes>,
+    is_hasty: bool,
+    has_queued: bool,
+    /// Whether it has resolved locks without waiting for them.
+    has_resolved: bool,
 }
 
 impl Transaction {
@@ -66,10 +76,28 @@ impl Transaction {
         read_ts: Option<Timestamp>,
         on_newer: OnNewer,
     ) -> Result<Granted> {
-        let terms = Terms { for_update_ts: read_ts, returns_values: read_ts.is_none(), on_newer };
-        match self.attempt(keys, terms).await? {
+        if !self.has_unremembered_locks {
+            return self.lock_part(keys, read_ts, on_newer).await;
+        }
+        // It cannot tell which locks it may give up, so it asks one region after the other.
+        let (bounds, mut all) =
+            (self.bounds_among(keys, usize::MAX).unwrap_or_default(), Granted::none());
+        let region = |key: &Bytes| bounds.partition_point(|bound| bound <= key);
+        for part in keys.chunk_by(|one, next| region(one) == region(next)) {
+            all.add(Box::pin(self.lock_part(part, read_ts, on_newer)).await?);
+        }
+        Ok(all)
+    }
+
+    async fn lock_part(
+        &mut self,
+        keys: &[Bytes],
+        read_ts: Option<Timestamp>,
+        on_newer: OnNewer,
+    ) -> Result<Granted> {
+        match self.attempt(keys, read_ts, on_newer, false).await? {
             Attempt::Granted(granted) => Ok(granted),
-            Attempt::Blocked(at) => Box::pin(self.lock_in_order(keys, at, terms)).await,
+            Attempt::Blocked(at) => Box::pin(self.lock_in_order(keys, at, read_ts)).await,
         }
     }
 
@@ -78,26 +106,19 @@ impl Transaction {
         &mut self,
         keys: &[Bytes],
         mut blocked: usize,
-        terms: Terms,
+        read_ts: Option<Timestamp>,
     ) -> Result<Granted> {
-        let mut all = Granted { since: self.start_ts(), values: Vec::new(), is_durable: true };
-        let (mut done, mut asked) = (0, keys.len());
+        let (mut all, mut done, mut asked) = (Granted::none(), 0, keys.len());
         while done < keys.len() {
-            // The new locks are later than the release, so a late copy of it leaves them alone.
-            let (txns, held) = (self.snapshot.txns(), BTreeSet::from_iter(&keys[..done]));
-            let now = txns.timestamp().await?;
-            let is_new = |key: &&Bytes| !held.contains(key) && !self.has_locked(key);
-            let yielded: Vec<Bytes> = keys[done..asked].iter().filter(is_new).cloned().collect();
-            txns.unlock(&yielded, self.start_ts(), Some(Timestamp(now.0 - 1))).await?;
-            let terms = Terms { for_update_ts: Some(now), on_newer: OnNewer::Take, ..terms };
+            self.yield_keys(&keys[done..asked], &keys[..done]).await?;
             for end in [blocked, blocked + 1, keys.len()] {
                 if done == end {
                     continue;
                 }
-                match self.attempt(&keys[done..end], terms).await? {
-                    Attempt::Granted(Granted { since, values, .. }) => {
-                        (all.since, done) = (all.since.max(since), end);
-                        all.values.extend(values);
+                match self.attempt(&keys[done..end], read_ts, OnNewer::Take, true).await? {
+                    Attempt::Granted(granted) => {
+                        all.add(granted);
+                        done = end;
                     }
                     Attempt::Blocked(at) => {
                         (blocked, asked) = (done + at, end);
@@ -109,46 +130,73 @@ impl Transaction {
         Ok(all)
     }
 
-    /// Whether a request may get some keys without the others, and can tell which locks to give up then.
-    fn may_yield(&self, keys: &[Bytes]) -> bool {
-        let (Some(first), Some(last)) = (keys.iter().min(), keys.iter().max()) else {
-            return false;
-        };
-        let bounds = || {
-            let end = [last, &[0][..]].concat();
-            self.snapshot.txns().cluster.region_bounds((first, &end), false, 1)
-        };
-        first != last && !self.has_unremembered_locks && bounds().is_none_or(|it| !it.is_empty())
+    /// Gives up the locks that a blocked attempt may have got, unless it had them before.
+    async fn yield_keys(&mut self, asked: &[Bytes], held: &[Bytes]) -> Result<()> {
+        if self.has_unremembered_locks || !self.spans_regions(asked) {
+            return Ok(());
+        }
+        let (txns, held) = (self.snapshot.txns(), BTreeSet::from_iter(held));
+        let now = txns.timestamp().await?;
+        let is_new = |key: &&Bytes| !held.contains(key) && !self.has_locked(key);
+        let yielded: Vec<Bytes> = asked.iter().filter(is_new).cloned().collect();
+        self.yielded.extend(yielded.iter().map(|key| (key.clone(), now)));
+        txns.unlock(&yielded, self.start_ts(), Some(Timestamp(now.0 - 1))).await
     }
 
-    async fn attempt(&mut self, keys: &[Bytes], terms: Terms) -> Result<Attempt> {
-        let Terms { returns_values, on_newer, .. } = terms;
+    fn spans_regions(&self, keys: &[Bytes]) -> bool {
+        self.bounds_among(keys, 1).is_none_or(|it| !it.is_empty())
+    }
+
+    /// Returns the first keys of regions that divide some keys, if they are known.
+    fn bounds_among(&self, keys: &[Bytes], limit: usize) -> Option<Vec<Bytes>> {
+        let (first, end) = (keys.iter().min()?, [keys.iter().max()?, &[0][..]].concat());
+        self.snapshot.txns().cluster.region_bounds((first, &end), false, limit)
+    }
+
+    /// Asks for keys at once. Several keys do not wait for long, nor at all if `is_hasty` or if they are in several regions.
+    async fn attempt(
+        &mut self,
+        keys: &[Bytes],
+        read_ts: Option<Timestamp>,
+        on_newer: OnNewer,
+        is_hasty: bool,
+    ) -> Result<Attempt> {
         let mut takes_newest = on_newer == OnNewer::Take;
         self.check_failure()?;
         let (txns, start_ts) = (self.snapshot.txns().clone(), self.start_ts());
-        let mut patience = Patience::in_queue(start_ts).at_most(self.lock_wait);
+        let yielded_at = keys.iter().filter_map(|key| self.yielded.get(key)).max().copied();
+        let mut waits = Waits {
+            txns: &txns,
+            waiter: start_ts,
+            patience: Patience::in_queue(start_ts).at_most(self.lock_wait),
+            keys: BTreeSet::new(),
+            is_hasty,
+            has_queued: false,
+            has_resolved: false,
+        };
         let (since, values) = loop {
             let (now, age_ms) = match self.age() {
                 Some(age) => (start_ts, age.as_millis() as u64),
                 None => txns.timestamp().await.map(|now| (now, start_ts.ms_until(now)))?,
             };
-            let for_update_ts = terms.for_update_ts.unwrap_or(now);
+            let for_update_ts = read_ts.unwrap_or(now).max(yielded_at.unwrap_or_default());
             let request = PessimisticLock {
                 keys: keys.to_vec(),
                 primary: self.primary.as_ref().unwrap_or(&keys[0]).clone(),
                 start_ts,
                 ttl_ms: LOCK_TTL_MS + age_ms,
                 for_update_ts,
-                returns_values,
+                returns_values: read_ts.is_none(),
                 only_if_exists: false,
-                wait_ms: patience.wait_ms(),
+                wait_ms: waits.patience.wait_ms(),
                 takes_newest,
             };
             let latest_ms = age_ms + request.wait_ms;
+            waits.has_queued |= request.wait_ms > 0;
             match txns.step(request.into()).await? {
                 Response::Locked { for_update_ts, values } => break (for_update_ts, values),
                 Response::Values(values) if !takes_newest => break (for_update_ts, values),
-                Response::Done if !takes_newest && !returns_values => {
+                Response::Done if !takes_newest && read_ts.is_some() => {
                     break (for_update_ts, Vec::new());
                 }
                 Response::Failed(mut errors) => {
@@ -157,23 +205,52 @@ impl Transaction {
                     }
                     let age_ms = self.age().map_or(latest_ms, |age| age.as_millis() as u64);
                     let now = start_ts.after_ms(age_ms);
-                    if !patience.never_waits() && self.may_yield(keys) {
-                        match first_held(keys, &errors, now) {
-                            Some(at) => return Ok(Attempt::Blocked(at)),
-                            None if errors.is_empty() => continue,
-                            None => {}
-                        }
-                    }
-                    // After a newer version, too, the next request is likely to meet a lock.
-                    if !patience.trust(&errors, now) {
-                        self.overcome(errors, &mut patience).await?;
+                    if let Some(at) = self.refused(keys, errors, now, &mut waits).await? {
+                        return Ok(Attempt::Blocked(at));
                     }
                 }
                 _ => return Err(unexpected()),
             }
         };
+        waits.keys.clear();
         self.for_update_ts = self.for_update_ts.max(since);
         Ok(Attempt::Granted(Granted { since, values, is_durable: takes_newest }))
+    }
+
+    /// Prepares the next request of an attempt. Returns the position of a key instead, if that is to be waited for alone.
+    async fn refused(
+        &mut self,
+        keys: &[Bytes],
+        errors: Vec<KeyError>,
+        now: Timestamp,
+        waits: &mut Waits<'_>,
+    ) -> Result<Option<usize>> {
+        let may_wait = !waits.patience.never_waits();
+        let is_divided = may_wait
+            && keys.len() > 1
+            && (waits.is_hasty || waits.has_queued || self.spans_regions(keys));
+        if may_wait && (waits.has_queued || !is_divided) {
+            waits.keys.extend(locks(&errors).map(|it| it.key.clone()).take(WAITS_MAX));
+        }
+        if !is_divided {
+            // After a newer version, too, the next request is likely to meet a lock.
+            if !waits.patience.trust(&errors, now) {
+                self.overcome(errors, &mut waits.patience).await?;
+            }
+            return Ok(None);
+        }
+        // The holder of any other lock has probably ended. If not, the next request meets it again.
+        let is_held = |it: &&LockInfo| {
+            waits.has_resolved || it.kind == LockKind::Pessimistic && !it.is_expired(now)
+        };
+        let held: BTreeSet<&Bytes> = locks(&errors).filter(is_held).map(|it| &it.key).collect();
+        let blocked = keys.iter().position(|key| held.contains(key));
+        if blocked.is_none() {
+            waits.has_resolved |= !errors.is_empty();
+            waits.patience = Patience::in_queue(waits.waiter).at_most(self.lock_wait);
+            self.overcome(errors, &mut Patience::new(None)).await?;
+        }
+        Ok(blocked)
     }
 
     /// Resolves the locks that a request has met, or waits for them.
@@ -193,16 +270,33 @@ impl Transaction {
     }
 }
 
-/// Returns the position of the first key that a transaction has locked which is neither committing nor overdue.
-fn first_held(keys: &[Bytes], errors: &[KeyError], now: Timestamp) -> Option<usize> {
-    let held = errors.iter().filter_map(|error| match error {
-        KeyError::Locked(it) if it.kind == LockKind::Pessimistic && !it.is_expired(now) => {
-            Some(&it.key)
+impl Granted {
+    fn none() -> Granted {
+        Granted { since: Timestamp::default(), values: Vec::new(), is_durable: true }
+    }
+
+    fn add(&mut self, Granted { since, values, is_durable }: Granted) {
+        (self.since, self.is_durable) = (self.since.max(since), self.is_durable && is_durable);
+        self.values.extend(values);
+    }
+}
+
+impl Drop for Waits<'_> {
+    /// A wait for a key replaces the earlier one, and no transaction has the timestamp zero.
+    fn drop(&mut self) {
+        for key in std::mem::take(&mut self.keys) {
+            let (txns, wait) =
+                (self.txns.clone(), WaitFor { waiter: self.waiter, holder: Timestamp(0), key });
+            let withdraw = async move { drop(txns.ask_scheduler(Request::Wait(wait)).await) };
+            self.txns.cluster.spawn(Box::pin(withdraw));
         }
-        _ => None,
-    });
-    let held: BTreeSet<&Bytes> = held.collect();
-    keys.iter().position(|key| held.contains(key))
+    }
+}
+
+fn locks(errors: &[KeyError]) -> impl Iterator<Item = &LockInfo> {
+    errors
+        .iter()
+        .filter_map(|error| if let KeyError::Locked(lock) = error { Some(lock) } else { None })
 }
 
 pub(super) fn is_newer_version(error: &KeyError) -> bool {

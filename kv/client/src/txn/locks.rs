@@ -181,7 +181,27 @@ impl Transactions {
         errors: Vec<KeyError>,
         patience: &mut Patience,
     ) -> Result<()> {
-        self.resolve_for(&mut ReadPoint::default(), errors, patience).await
+        match self.resolve_for(&mut ReadPoint::default(), errors, patience).await {
+            Err(Error::Conflict { source: KeyError::Deadlock { cycle, .. } })
+                if Box::pin(self.is_broken(&cycle)).await =>
+            {
+                self.cluster.sleep(patience.next_pause()).await;
+                Ok(())
+            }
+            resolved => resolved,
+        }
+    }
+
+    /// Whether a lock of a reported cycle is gone. The scheduler keeps a wait for a while after its holder has given the
+    /// key up, and that holder may then wait itself.
+    async fn is_broken(&self, cycle: &[WaitFor]) -> bool {
+        for WaitFor { holder, key, .. } in cycle {
+            let found = self.locks(key.clone(), Some([key, &[0][..]].concat().into()), 1).await;
+            if found.is_ok_and(|locks| locks.iter().all(|it| it.start_ts != *holder)) {
+                return true;
+            }
+        }
+        false
     }
 
     /// Resolves the locks that a read has met, or finds out that it can ignore them.
@@ -352,15 +372,30 @@ pub(super) struct KeepAlive(
 );
 
 impl KeepAlive {
-    pub(super) fn start(txns: &Transactions, primary: Bytes, start_ts: Timestamp) -> KeepAlive {
+    /// `begun` is the [clock](super::Cluster::clock) at the start of the transaction. With it, locks outlast an outage of the
+    /// scheduler.
+    pub(super) fn start(
+        txns: &Transactions,
+        primary: Bytes,
+        (start_ts, begun): (Timestamp, Option<Duration>),
+    ) -> KeepAlive {
         let (end, ended) = oneshot::channel();
         let txns = txns.clone();
         let cluster = txns.cluster.clone();
         let renew = async move {
             loop {
                 txns.cluster.sleep(Duration::from_millis(LOCK_TTL_MS / 3)).await;
-                let Ok(now) = txns.timestamp().await else { continue };
-                let (primary, ttl_ms) = (primary.clone(), LOCK_TTL_MS + start_ts.ms_until(now));
+                let by_clock =
+                    txns.cluster.clock().zip(begun).map(|(now, begun)| now.saturating_sub(begun));
+                let by_clock = by_clock.map(|age| age.as_millis() as u64);
+                // The scheduler's time may have jumped, so it has the first word.
+                let age_ms = tokio::select! {
+                    biased;
+                    now = txns.timestamp() => now.ok().map(|now| start_ts.ms_until(now)),
+                    () = txns.cluster.sleep(Duration::from_millis(LOCK_TTL_MS / 6)), if by_clock.is_some() => None,
+                };
+                let Some(age_ms) = age_ms.or(by_clock) else { continue };
+                let (primary, ttl_ms) = (primary.clone(), LOCK_TTL_MS + age_ms);
                 // If renewal keeps failing, the locks expire.
                 let _ = txns.step(Write::Heartbeat { primary, start_ts, ttl_ms }).await;
             }

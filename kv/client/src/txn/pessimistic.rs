@@ -197,7 +197,8 @@ impl Transaction {
         self.allows_memory_locks = allows_memory;
         if self.primary.is_none() {
             let (txns, primary) = (self.snapshot.txns(), keys[0].clone());
-            self.keep_alive = Some(KeepAlive::start(txns, primary.clone(), self.start_ts()));
+            self.keep_alive =
+                Some(KeepAlive::start(txns, primary.clone(), (self.start_ts(), self.begun)));
             self.primary = Some(primary);
         }
         let needs_lock = granted.is_durable || granted.since > self.start_ts();

@@ -1,11 +1,13 @@
 //! Pessimistic locks on several keys, in two regions that meet at `m`.
 
-use std::sync::Arc;
+use std::future::pending;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
-use proto::txn::{self, Write};
-use proto::{Request, Response};
+use proto::txn::{self, KeyError, WaitFor, Write};
+use proto::{Request, Response, scheduler};
 use tinykv_client::{Cluster, Error, Pending, Transaction, Transactions, TxnOptions};
 use tokio::time::{Instant, sleep_until, timeout};
 
@@ -25,23 +27,165 @@ async fn pause(ms: u64) {
 
 #[tokio::test(start_paused = true)]
 async fn a_request_has_no_later_key_while_it_waits() {
-    let (txns, _) = Stores::new().client(None);
-    let (mut singly, mut together) = (begin(&txns).await, begin(&txns).await);
-    singly.get_for_update("c").await.unwrap();
-    let other = async {
-        pause(100).await;
-        for key in ["y", "z"] {
-            timeout(Duration::from_secs(1), singly.get_for_update(key)).await.unwrap().unwrap();
-            singly.put(key, key);
+    // Heartbeats renew only the primary, so the other locks of a long transaction look overdue.
+    for age_ms in [0, 4000] {
+        let (txns, _) = Stores::new().client(None);
+        let (mut singly, mut together) = (begin(&txns).await, begin(&txns).await);
+        singly.batch_get_for_update(&keys("0 c")).await.unwrap();
+        pause(age_ms).await;
+        let other = async {
+            pause(100).await;
+            for key in ["y", "z"] {
+                timeout(Duration::from_secs(1), singly.get_for_update(key)).await.unwrap().unwrap();
+                singly.put(key, key);
+            }
+            assert!(txns.versions("b").await.unwrap().lock.is_some(), "the earlier key is taken");
+            singly.commit().await.unwrap();
+        };
+        let wanted = keys("a b c b y z");
+        let (values, ()) = tokio::join!(together.batch_get_for_update(&wanted), other);
+        assert_eq!(values.unwrap(), [None, None, None, None, Some("y".into()), Some("z".into())]);
+        wanted.into_iter().for_each(|key| together.put(key, "all"));
+        together.commit().await.unwrap();
+    }
+}
+
+/// Otherwise others could keep one of its keys locked at every moment.
+#[tokio::test(start_paused = true)]
+async fn a_request_within_one_region_takes_its_first_keys_after_one_wait() {
+    let (others, process) = Stores::new().client(None);
+    let mut wide = begin(&Transactions::new(Arc::new(Queueing(process)))).await;
+    let mut holder = begin(&others).await;
+    holder.get_for_update("c").await.unwrap();
+    let wanted = keys("a b c");
+    let (locked, ()) = tokio::join!(wide.batch_get_for_update(&wanted), async {
+        pause(500).await;
+        assert!(others.versions("b").await.unwrap().lock.is_some());
+        holder.rollback().await.unwrap();
+    });
+    locked.unwrap();
+}
+
+/// A client with a clock, which knows the regions. It records its waits, and its scheduler can stall.
+struct Observed {
+    process: Arc<Process>,
+    begun: Instant,
+    waits: Mutex<Vec<WaitFor>>,
+    is_stalled: AtomicBool,
+}
+
+impl Observed {
+    fn start() -> (Transactions, Transactions, Arc<Observed>) {
+        let ((others, process), (waits, is_stalled)) =
+            (Stores::new().client(None), Default::default());
+        let observed = Arc::new(Observed { process, begun: Instant::now(), waits, is_stalled });
+        (others, Transactions::new(observed.clone()), observed)
+    }
+}
+
+impl Cluster for Observed {
+    fn send(&self, request: Request) -> Pending<'_, tinykv_client::Result<Response>> {
+        match &request {
+            Request::Scheduler(_) if self.is_stalled.load(Relaxed) => return Box::pin(pending()),
+            Request::Scheduler(scheduler::Request::Wait(wait)) => {
+                self.waits.lock().unwrap().push(wait.clone())
+            }
+            _ => {}
         }
-        assert!(txns.versions("b").await.unwrap().lock.is_some(), "the earlier key is taken");
-        singly.commit().await.unwrap();
-    };
-    let wanted = keys("a b c b y z");
-    let (values, ()) = tokio::join!(together.batch_get_for_update(&wanted), other);
-    assert_eq!(values.unwrap(), [None, None, None, None, Some("y".into()), Some("z".into())]);
-    wanted.into_iter().for_each(|key| together.put(key, "all"));
-    together.commit().await.unwrap();
+        self.process.send(request)
+    }
+
+    fn sleep(&self, longest: Duration) -> Pending<'_, ()> {
+        self.process.sleep(longest)
+    }
+
+    fn spawn(&self, task: Pending<'static, ()>) {
+        self.process.spawn(task);
+    }
+
+    fn clock(&self) -> Option<Duration> {
+        Some(self.begun.elapsed())
+    }
+
+    fn region_bounds(&self, (start, end): (&[u8], &[u8]), _: bool, _: usize) -> Option<Vec<Bytes>> {
+        Some(keys("m").into_iter().filter(|it| start < &it[..] && &it[..] < end).collect())
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_large_request_has_no_key_of_a_later_region_while_it_waits() {
+    let (others, txns, _) = Observed::start();
+    let (mut holder, mut large) = (begin(&others).await, begin(&txns).await);
+    holder.get_for_update("c").await.unwrap();
+    let (wanted, start_ts) = (keys("a b c z"), large.start_ts());
+    let (locked, ()) = tokio::join!(large.lock_many(&wanted, start_ts), async {
+        pause(500).await;
+        assert_eq!(others.versions("z").await.unwrap().lock, None);
+        holder.rollback().await.unwrap();
+    });
+    locked.unwrap();
+    assert!(others.versions("z").await.unwrap().lock.is_some());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_wait_that_is_given_up_is_withdrawn() {
+    let (others, txns, observed) = Observed::start();
+    let (mut holder, mut waiter) = (begin(&others).await, begin(&txns).await);
+    holder.get_for_update("c").await.unwrap();
+    timeout(Duration::from_millis(500), waiter.get_for_update("c")).await.unwrap_err();
+    pause(10).await;
+    let holders = Vec::from_iter(observed.waits.lock().unwrap().iter().map(|it| it.holder));
+    assert_eq!(holders, [holder.start_ts(), txn::Timestamp(0)]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn locks_outlast_a_stall_of_the_scheduler() {
+    let (others, txns, observed) = Observed::start();
+    let mut holder = begin(&txns).await;
+    holder.get_for_update("c").await.unwrap();
+    observed.is_stalled.store(true, Relaxed);
+    let refused = begin(&others).await.get_for_update("c").await;
+    assert!(matches!(refused, Err(Error::LockTimeout { .. })), "{refused:?}");
+}
+
+/// A scheduler for which the holder of `c` still waits for `z`.
+struct Remembering(Arc<Process>);
+
+impl Cluster for Remembering {
+    fn send(&self, request: Request) -> Pending<'_, tinykv_client::Result<Response>> {
+        let Request::Scheduler(scheduler::Request::Wait(wait)) = request else {
+            return self.0.send(request);
+        };
+        let cycle = vec![WaitFor { waiter: wait.holder, holder: wait.waiter, key: "z".into() }];
+        Box::pin(async { Ok(Response::Scheduler(scheduler::Response::Deadlock(cycle))) })
+    }
+
+    fn sleep(&self, longest: Duration) -> Pending<'_, ()> {
+        self.0.sleep(longest)
+    }
+
+    fn spawn(&self, task: Pending<'static, ()>) {
+        self.0.spawn(task);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_cycle_counts_only_while_its_locks_stand() {
+    for (first, is_deadlock) in [("a", false), ("z", true)] {
+        let txns = Transactions::new(Arc::new(Remembering(Stores::new().client(None).1)));
+        let (mut holder, mut waiter) = (begin(&txns).await, begin(&txns).await);
+        holder.get_for_update("c").await.unwrap();
+        waiter.get_for_update(first).await.unwrap();
+        let wanted = keys("c z");
+        let (locked, ()) = tokio::join!(waiter.batch_get_for_update(&wanted), async {
+            pause(1000).await;
+            holder.rollback().await.unwrap();
+        });
+        match locked {
+            Err(Error::Conflict { source: KeyError::Deadlock { .. } }) => assert!(is_deadlock),
+            other => assert!(other.is_ok() && !is_deadlock, "{other:?}"),
+        }
+    }
 }
 
 #[tokio::test(start_paused = true)]
