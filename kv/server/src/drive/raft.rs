@@ -64,6 +64,9 @@ const HAND_OVER_MAX: Duration = Duration::from_secs(8);
 /// Time after which it gives up if no transfer succeeds.
 const HAND_OVER_STALL: Duration = Duration::from_secs(2);
 
+/// Time without a finished transfer after which the remaining regions are handed over again.
+const HAND_OVER_AGAIN: Duration = Duration::from_millis(600);
+
 /// The running threads of a store of a cluster.
 pub(crate) struct Cluster {
     inbox: Arc<Inbox>,
@@ -265,7 +268,7 @@ impl Cluster {
     pub(crate) fn hand_over(&self) {
         let Ok(runtime) = Builder::new_current_thread().enable_all().build() else { return };
         let hand_over = async {
-            let (mut is_asked, mut fewest) = (false, (u64::MAX, Instant::now()));
+            let (mut asked_at, mut fewest) = (None::<Instant>, (u64::MAX, Instant::now()));
             loop {
                 let inspection = self.inspect(Detail::Summary).await;
                 match inspection.map_or(0, |it| it.status.raft.leaders) {
@@ -274,7 +277,9 @@ impl Cluster {
                     _ if fewest.1.elapsed() >= HAND_OVER_STALL => return,
                     _ => {}
                 }
-                if !std::mem::replace(&mut is_asked, true) {
+                // Once no transfer ends, those that are left have failed, or the store has got further regions meanwhile.
+                if asked_at.is_none_or(|at| at.max(fewest.1).elapsed() >= HAND_OVER_AGAIN) {
+                    asked_at = Some(Instant::now());
                     let (answer, asked) = oneshot::channel();
                     self.inbox.push(Event::HandOver(answer));
                     // No transfer was started, so there is nothing to wait for. An error means that
