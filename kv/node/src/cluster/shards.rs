@@ -386,6 +386,11 @@ impl<R> Shards<R> {
             self.reads.release(core, *region, false);
             self.writes.leader_changed(&core.regions, *region);
         }
+        if !ready.leader_changes.is_empty() {
+            for write in core.holds.take_unled(|region| core.regions.is_leader(region)) {
+                core.emit(Event::Reroute(write.job));
+            }
+        }
         for gone in ready.region_changes.iter().filter(|it| core.regions.region(**it).is_none()) {
             core.commit_ts.forget(*gone);
             self.writes.leader_changed(&core.regions, *gone);

@@ -92,6 +92,23 @@ fn the_holds_of_a_silent_or_restarted_store_end_before_requests_time_out() {
     assert!((9..25).contains(&silent) && (9..25).contains(&restarted), "{silent}, {restarted}");
 }
 
+/// Its sender would settle with the next leader, and never learn of a hold that this store took later.
+#[test]
+fn a_waiting_write_leaves_the_queue_with_the_leadership() {
+    let mut cluster = Cluster::open(2, ReadMode::Quorum, None);
+    cluster.ticks(50);
+    let leader = cluster.leader(1);
+    let coordinator = leader % 3 + 1;
+    cluster.loses_outcomes = Some(coordinator);
+    cluster.ask(coordinator, put_both(0));
+    let delete = Write::Delete { cf: Cf::Default, keys: vec![key(1).into()] };
+    let call = cluster.ask(coordinator % 3 + 1, Chunk::from(vec![delete.into()]));
+    assert!(!cluster.answers.contains_key(&call) && cluster.node(leader).has_requests());
+    cluster.node(leader).hand_over();
+    cluster.settle();
+    assert!(cluster.leader(1) != leader && !cluster.node(leader).has_requests());
+}
+
 /// A decided chunk cannot be settled for as long as one of its regions is lost.
 #[test]
 fn keys_expire_while_a_chunk_waits_for_a_lost_region() {

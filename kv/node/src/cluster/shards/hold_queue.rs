@@ -182,6 +182,20 @@ impl<R> HoldQueue<R> {
         own.into_iter().filter_map(|arrival| self.take(arrival)).collect()
     }
 
+    /// Takes the writes of regions that this store no longer leads. Their senders settle with the next leader, so one that
+    /// stayed could take keys for nobody if the leadership returns.
+    pub(super) fn take_unled(
+        &mut self,
+        is_led: impl Fn(RegionId) -> bool,
+    ) -> Vec<Box<RoutedWrite<R>>> {
+        let is_unled =
+            |it: &mut Waiter<R>| matches!(it, Waiter::Write(write) if !is_led(write.target.region));
+        let taken = self.turns.values_mut().filter_map(|turn| turn.waiter.take_if(is_unled));
+        taken
+            .filter_map(|it| if let Waiter::Write(write) = it { Some(write) } else { None })
+            .collect()
+    }
+
     /// Takes the requests that would miss their deadline.
     pub(super) fn expire(&mut self, now: Now) -> Vec<Waiter<R>> {
         let is_late = |waiter: &mut Waiter<R>| waiter.deadline() <= now.ticks + 1;
