@@ -16,6 +16,7 @@ use crate::raw::command::Chunk;
 use crate::raw::hold::HoldStep;
 use crate::raw::span::names_all_keys;
 use crate::raw::ticket::Ticket;
+use crate::raw::watch::changes_nothing;
 use crate::read_task::ScanProgress;
 
 /// A request in flight.
@@ -229,7 +230,7 @@ impl<R> Job<R> {
         let Work::Commands { chunk, .. } = &self.work else { return true };
         match &self.tracking {
             Tracking::On(ticket) => ticket.is_inquiry,
-            _ => chunk.step().is_some_and(HoldStep::is_cleanup) || chunk.is_read(),
+            _ => chunk.step().is_some_and(HoldStep::is_cleanup) || changes_nothing(chunk),
         }
     }
 

@@ -7,7 +7,7 @@
 //! Nothing of it is replicated or stored. A stamp that a store does not know counts as void, so a change of the leader
 //! or a full table aborts a chunk, and never lets one through.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::{Bytes, BytesMut};
 use engine::Cf;
@@ -156,13 +156,25 @@ pub(crate) fn involves_watches(chunk: &Chunk) -> bool {
     }
 }
 
-/// Returns the number of first commands that are [conditions](Watch::conditions) of watches.
+/// Returns the number of first commands that are [conditions](Watch::conditions) of watches. The check of a key's presence may
+/// come anywhere behind that of its stamp.
 pub(crate) fn conditions_len(commands: &[Command]) -> usize {
-    let is_of_watch = |[stamp, presence]: &&[Command; 2]| {
-        matches!(action_of(stamp), Some(HoldAction::Unwritten { .. }))
-            && matches!(presence, Command::Write(Write::Expect { .. }))
+    let mut watched = BTreeSet::new();
+    let is_of_watch = |command: &&Command| match (command, action_of(command)) {
+        (_, Some(HoldAction::Unwritten { key, .. })) => {
+            watched.insert(key.clone());
+            true
+        }
+        (Command::Write(Write::Expect { cf, key, .. }), _) => watched.contains(&(*cf, key.clone())),
+        _ => false,
     };
-    2 * commands.as_chunks().0.iter().take_while(is_of_watch).count()
+    commands.iter().take_while(is_of_watch).count()
+}
+
+/// Whether a chunk only reads, or begins to watch keys.
+pub(crate) fn changes_nothing(chunk: &Chunk) -> bool {
+    let is_watch = |it: &Command| matches!(action_of(it), Some(HoldAction::Watch { .. }));
+    chunk.is_read() || chunk.commands.iter().all(|it| it.is_read() || is_watch(it))
 }
 
 /// Returns the keys on whose stamps a chunk depends.

@@ -124,7 +124,7 @@ fn chunks_with_a_hot_key_share_its_turns_wherever_their_other_keys_are() {
     }
 }
 
-/// Each chunk watches and changes a key of the second region, and counts in the first.
+/// Each chunk watches two keys of the second region, changes one, and counts in the first region.
 #[test]
 fn chunks_under_watch_share_turns_and_are_aborted_singly() {
     let mut cluster = Cluster::hibernating(2, ReadMode::Quorum);
@@ -133,10 +133,13 @@ fn chunks_under_watch_share_turns_and_are_aborted_singly() {
     let mut chunks = Vec::new();
     // The last two want the same key.
     for number in (0..100).chain([99]) {
-        let call = cluster.ask(1, Chunk::from(Watch::begin(Cf::Default, own(number)).to_vec()));
-        let watch =
-            Watch::begun(Cf::Default, own(number), cluster.answers[&call].as_ref().unwrap());
-        chunks.push(atomic([watch.unwrap().conditions(), [change(number), add(1)]].concat()));
+        let [[a, b], [c, d]] = [number, 1000 + chunks.len() as u64].map(|number| {
+            let call = cluster.ask(1, Chunk::from(Watch::begin(Cf::Default, own(number)).to_vec()));
+            let responses = cluster.answers[&call].as_ref().unwrap();
+            Watch::begun(Cf::Default, own(number), responses).unwrap().conditions()
+        });
+        // The Redis door puts the checks of stamps first.
+        chunks.push(atomic(vec![a, c, b, d, change(number), add(1)]));
     }
     cluster.ask(1, Chunk::from(vec![change(40)]));
     let applied = |it: &Cluster| it.raft(it.leader(1)).readable_index(RegionId(1)).0;
@@ -146,7 +149,9 @@ fn chunks_under_watch_share_turns_and_are_aborted_singly() {
     for (number, call) in calls.enumerate() {
         use Response::{Changed, Integer};
         match cluster.answers[&call].as_deref() {
-            Ok([Changed(true), Changed(true), Integer(1), Integer(count)]) => counted.push(*count),
+            Ok([Changed(true), _, _, Changed(true), Integer(1), Integer(count)]) => {
+                counted.push(*count)
+            }
             Ok([Changed(false)]) => aborted.push(number),
             other => panic!("{number}: {other:?}"),
         }
@@ -155,6 +160,17 @@ fn chunks_under_watch_share_turns_and_are_aborted_singly() {
     assert!(matches!(aborted[..], [40, 99 | 100]), "{aborted:?}");
     assert_eq!(counted, Vec::from_iter(1..=99));
     assert!(applied(&cluster) - before <= 60, "{} entries", applied(&cluster) - before);
+}
+
+#[test]
+fn a_request_to_watch_goes_to_the_next_leader() {
+    let mut cluster = Cluster::hibernating(2, ReadMode::Quorum);
+    let (leader, key) = (cluster.leader(1), Bytes::from(key(1)));
+    cluster.silent = [leader].into();
+    let call =
+        cluster.ask(leader % 3 + 1, Chunk::from(Watch::begin(Cf::Default, key.clone()).to_vec()));
+    cluster.until("it is answered", |it| it.answers.contains_key(&call));
+    assert!(Watch::begun(Cf::Default, key, cluster.answers[&call].as_ref().unwrap()).is_some());
 }
 
 #[test]

@@ -71,6 +71,22 @@ fn a_cluster_sees_every_write() {
     check_changes(cluster.stores[&1].resp(), cluster.stores[&2].resp());
 }
 
+/// A client may send its transaction without reading the reply to `WATCH`.
+#[test]
+fn a_transaction_after_a_failed_watch_is_aborted() {
+    let mut cluster = Cluster::start(2, &["--request-timeout=500ms"]);
+    cluster.wait_ready(1);
+    let mut client = cluster.client(1);
+    cluster.kill(2);
+    let failed = client.run("WATCH a");
+    assert!(failed.contains("CLUSTERDOWN") || failed.contains("UNDETERMINED"), "{failed}");
+    cluster.start_store(2);
+    wait_until("the region serves", || client.run("SET a 1") == "OK");
+    client.expect("MULTI", "OK");
+    client.expect("SET a 2", "QUEUED");
+    assert_ne!(client.run("EXEC"), "[OK]");
+}
+
 #[test]
 fn no_increment_under_watch_is_lost() {
     let cluster = cluster();

@@ -76,7 +76,7 @@ pub(super) async fn run_watch(
     let cf = layout::bounds(session.database).0;
     let keys: Vec<Bytes> = keys.iter().map(|name| layout::key(session.database, name).1).collect();
     let conditions = match watch_writes(session, cf, &keys).await {
-        Err(error) if is_refused(&error) => watch_values(session, cf, keys).await,
+        Err(error) if is_refused(&error) => watch_values(session, cf, keys.clone()).await,
         conditions => conditions,
     };
     match conditions {
@@ -91,6 +91,11 @@ pub(super) async fn run_watch(
         }
         Ok(Err(failure)) => session.answer(Render::Plain, &failure, output),
         Err(error) => {
+            // A client that has sent its transaction already must not commit it unguarded. These two cannot both hold.
+            for condition in [Condition::Present, Condition::Absent] {
+                let key = keys.first().filter(|_| !is_refused(&error)).cloned();
+                session.watched.extend(key.map(|key| Write::Expect { cf, key, condition }.into()));
+            }
             write_error(&error, &mut Writer::new(output, session.version));
             false
         }
