@@ -382,7 +382,7 @@ impl<R> Raft<R> {
 
     /// See [`Node::hand_over`](crate::Node::hand_over).
     pub(crate) fn hand_over(&mut self) -> usize {
-        self.handover = Handover::of(self.shards.regions());
+        self.handover.begin(self.shards.regions());
         self.start_transfers(handover::FIRST)
     }
 
@@ -398,7 +398,7 @@ impl<R> Raft<R> {
             return;
         }
         mark!("a store of a cluster stops");
-        self.handover = Handover::of(self.shards.regions());
+        self.handover.begin(self.shards.regions());
         self.start_transfers(usize::MAX);
         self.halted = Some(reason.clone());
         self.out.stop = Some(reason);

@@ -20,12 +20,16 @@ pub(super) const EACH_TICK: usize = 32;
 
 /// The regions whose transfer has not been started.
 #[derive(Debug, Default)]
-pub(super) struct Handover(VecDeque<(RegionId, usize)>);
+pub(super) struct Handover {
+    waiting: VecDeque<(RegionId, usize)>,
+    attempts: usize,
+}
 
 impl Handover {
-    /// Lines up the led regions, which go to connected voters in turn.
-    pub(super) fn of(regions: &Regions) -> Handover {
-        Handover(led_regions(regions).into_iter().zip(0..).collect())
+    /// Lines up the led regions, which go to connected voters in turn. Each attempt begins with another voter.
+    pub(super) fn begin(&mut self, regions: &Regions) {
+        self.waiting = led_regions(regions).into_iter().zip(self.attempts..).collect();
+        self.attempts += 1;
     }
 
     /// Starts up to `count` transfers. Returns how many.
@@ -35,7 +39,7 @@ impl Handover {
         (regions, stores): (&mut Regions, &Stores),
         notices: &mut Vec<Notice>,
     ) -> usize {
-        let next = std::iter::from_fn(|| self.0.pop_front());
+        let next = std::iter::from_fn(|| self.waiting.pop_front());
         let is_started = |turn: &(RegionId, usize)| {
             regions.is_leader(turn.0) && transfer_away(regions, stores, *turn, notices)
         };
