@@ -79,6 +79,11 @@ pub(super) async fn run_watch(
         Err(error) if is_refused(&error) => watch_values(session, cf, keys.clone()).await,
         conditions => conditions,
     };
+    if !matches!(conditions, Ok(Ok(_))) {
+        // A client that has sent its transaction already must not commit it unguarded. These two cannot both hold.
+        let expect = |condition| Write::Expect { cf, key: keys[0].clone(), condition }.into();
+        session.watched.extend([Condition::Present, Condition::Absent].map(expect));
+    }
     match conditions {
         Ok(Ok(conditions)) => {
             // Those with a stamp come first.
@@ -91,11 +96,6 @@ pub(super) async fn run_watch(
         }
         Ok(Err(failure)) => session.answer(Render::Plain, &failure, output),
         Err(error) => {
-            // A client that has sent its transaction already must not commit it unguarded. These two cannot both hold.
-            for condition in [Condition::Present, Condition::Absent] {
-                let key = keys.first().filter(|_| !is_refused(&error)).cloned();
-                session.watched.extend(key.map(|key| Write::Expect { cf, key, condition }.into()));
-            }
             write_error(&error, &mut Writer::new(output, session.version));
             false
         }
