@@ -16,9 +16,8 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
-use proto::scheduler::Request;
 use proto::txn::{
-    ConflictReason, KeyError, LockInfo, LockKind, PessimisticLock, Response, Timestamp, WaitFor,
+    ConflictReason, KeyError, LockInfo, LockKind, PessimisticLock, Response, Timestamp,
 };
 
 use super::Transaction;
@@ -282,13 +281,10 @@ impl Granted {
 }
 
 impl Drop for Waits<'_> {
-    /// A wait for a key replaces the earlier one, and no transaction has the timestamp zero.
     fn drop(&mut self) {
         for key in std::mem::take(&mut self.keys) {
-            let (txns, wait) =
-                (self.txns.clone(), WaitFor { waiter: self.waiter, holder: Timestamp(0), key });
-            let withdraw = async move { drop(txns.ask_scheduler(Request::Wait(wait)).await) };
-            self.txns.cluster.spawn(Box::pin(withdraw));
+            let (txns, waiter) = (self.txns.clone(), self.waiter);
+            self.txns.cluster.spawn(Box::pin(async move { txns.withdraw_wait(waiter, key).await }));
         }
     }
 }

@@ -182,9 +182,10 @@ impl Transactions {
         patience: &mut Patience,
     ) -> Result<()> {
         match self.resolve_for(&mut ReadPoint::default(), errors, patience).await {
-            Err(Error::Conflict { source: KeyError::Deadlock { cycle, .. } })
-                if Box::pin(self.is_broken(&cycle)).await =>
+            Err(Error::Conflict { source: KeyError::Deadlock { key, cycle } })
+                if Box::pin(self.is_broken(&key, &cycle)).await =>
             {
+                patience.check(self.timestamp().await?)?;
                 self.cluster.sleep(patience.next_pause()).await;
                 Ok(())
             }
@@ -192,16 +193,29 @@ impl Transactions {
         }
     }
 
-    /// Whether a lock of a reported cycle is gone. The scheduler keeps a wait for a while after its holder has given the
-    /// key up, and that holder may then wait itself.
-    async fn is_broken(&self, cycle: &[WaitFor]) -> bool {
-        for WaitFor { holder, key, .. } in cycle {
-            let found = self.locks(key.clone(), Some([key, &[0][..]].concat().into()), 1).await;
-            if found.is_ok_and(|locks| locks.iter().all(|it| it.start_ts != *holder)) {
+    /// Whether a lock is gone of a cycle that a wait for `key` would close. The scheduler keeps a wait for a while after its
+    /// holder has given the key up, and that holder may then wait itself. Such a wait is withdrawn.
+    async fn is_broken(&self, key: &Bytes, cycle: &[WaitFor]) -> bool {
+        let closing = cycle.first().zip(cycle.last()).map(|(first, last)| WaitFor {
+            waiter: last.holder,
+            holder: first.waiter,
+            key: key.clone(),
+        });
+        for WaitFor { waiter, holder, key } in cycle.iter().cloned().chain(closing) {
+            let found = self.locks(key.clone(), Some([&key, &[0][..]].concat().into()), 1).await;
+            if found.is_ok_and(|locks| locks.iter().all(|it| it.start_ts != holder)) {
+                self.withdraw_wait(waiter, key).await;
                 return true;
             }
         }
         false
+    }
+
+    /// Removes an edge from the scheduler's wait-for graph. A wait for a key replaces the earlier one, and no transaction has the
+    /// timestamp zero. If that fails, the edge expires.
+    pub(super) async fn withdraw_wait(&self, waiter: Timestamp, key: Bytes) {
+        let wait = WaitFor { waiter, holder: Timestamp(0), key };
+        drop(self.ask_scheduler(scheduler::Request::Wait(wait)).await);
     }
 
     /// Resolves the locks that a read has met, or finds out that it can ignore them.

@@ -30,7 +30,7 @@ pub struct Stores {
     /// Also held during a request.
     now: Mutex<Timestamp>,
     safe_point: Mutex<Timestamp>,
-    waits: Mutex<BTreeMap<Timestamp, Timestamp>>,
+    waits: Mutex<BTreeMap<Timestamp, txn::WaitFor>>,
     changed: Notify,
     /// The first keys of regions, as servers are told. The stores do not mind them.
     bounds: Mutex<Vec<Bytes>>,
@@ -165,12 +165,13 @@ impl Stores {
         match request {
             Request::Scheduler(scheduler::Request::Wait(wait)) => {
                 let mut waits = self.waits.lock();
-                if std::iter::successors(Some(&wait.holder), |it| waits.get(it))
-                    .any(|it| *it == wait.waiter)
-                {
-                    return Response::Scheduler(scheduler::Response::Deadlock(vec![wait]));
+                let path =
+                    std::iter::successors(waits.get(&wait.holder), |it| waits.get(&it.holder));
+                if let Some(last) = path.clone().position(|it| it.holder == wait.waiter) {
+                    let cycle = path.take(last + 1).cloned().collect();
+                    return Response::Scheduler(scheduler::Response::Deadlock(cycle));
                 }
-                waits.insert(wait.waiter, wait.holder);
+                waits.insert(wait.waiter, wait);
                 Response::Scheduler(scheduler::Response::Done)
             }
             Request::Scheduler(scheduler::Request::SafePoints) => {
