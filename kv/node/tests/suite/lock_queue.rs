@@ -111,6 +111,20 @@ fn a_commit_wakes_one_client_of_tikv_and_a_tick_the_others() {
     assert_eq!(conflicts(&cluster), [true; 4]);
 }
 
+/// Its transaction may go on, and the holder may then wait for it without a deadlock.
+#[test]
+fn the_wait_of_a_client_of_tikv_is_withdrawn_when_it_ends() {
+    let mut cluster = led();
+    let store = cluster.leader(1);
+    let named = Some((RegionId(1), cluster.raft(store).region(RegionId(1)).unwrap().epoch));
+    cluster.ask_in(store, lock(10, 0), named);
+    cluster.ask_in(store, lock_under("other".into(), 20, 100), named);
+    cluster.ticks(3);
+    cluster.node(store).set_time(Time(100));
+    cluster.ticks(3);
+    assert_eq!(Vec::from_iter(cluster.waits.iter().map(|it| it.holder.0)), [10, 0]);
+}
+
 #[test]
 fn nobody_waits_longer_than_agreed() {
     let mut cluster = led();

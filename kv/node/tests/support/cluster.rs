@@ -64,6 +64,8 @@ pub struct Cluster {
     pub mute: Option<(u64, u64)>,
     /// Stores to which no entries come.
     pub starved: BTreeSet<u64>,
+    /// The waits that the scheduler was told.
+    pub waits: Vec<scheduler::WaitFor>,
     /// A region whose peers do not hear each other.
     pub severed: Option<RegionId>,
     /// A store to which no outcomes of forwarded requests come.
@@ -163,6 +165,7 @@ impl Cluster {
             silent: BTreeSet::new(),
             mute: None,
             starved: BTreeSet::new(),
+            waits: Vec::new(),
             severed: None,
             loses_outcomes: None,
             answers: BTreeMap::new(),
@@ -354,7 +357,10 @@ impl Cluster {
             scheduler::Request::Wait(wait) if self.victim == Some(wait.waiter) => {
                 Some(scheduler::Response::Deadlock(vec![wait]))
             }
-            scheduler::Request::Wait(_) => Some(scheduler::Response::Done),
+            scheduler::Request::Wait(wait) => {
+                self.waits.push(wait);
+                Some(scheduler::Response::Done)
+            }
             scheduler::Request::Heartbeat(heartbeat) => {
                 self.reports.extend(heartbeat.reports.into_iter().map(|it| (it.region.id, it)));
                 let (steps, first_id, ids) = (self.steps.clone(), store << 20, heartbeat.ids);

@@ -53,6 +53,8 @@ pub(super) struct LockQueue<R> {
     due: BTreeSet<Bytes>,
     /// The waits that the scheduler does not know, by the tick from which they may be reported and their arrival.
     unreported: BTreeSet<(u64, u64)>,
+    /// Reports that replace those of TiKV's clients whose wait has ended: they name no holder. Our own client sends them itself.
+    withdrawals: Vec<(u64, WaitFor)>,
 }
 
 #[derive(Debug)]
@@ -77,8 +79,8 @@ impl Wait {
 
 impl<R> Default for LockQueue<R> {
     fn default() -> LockQueue<R> {
-        let (lines, waits) = Default::default();
-        LockQueue { lines, waits, due: BTreeSet::new(), unreported: BTreeSet::new() }
+        let (lines, waits, due, unreported, withdrawals) = Default::default();
+        LockQueue { lines, waits, due, unreported, withdrawals }
     }
 }
 
@@ -186,6 +188,9 @@ impl<R> LockQueue<R> {
 
     /// Takes a wait whose report is due, with the arrival of its job.
     pub(super) fn take_unreported(&mut self, ticks: u64) -> Option<(u64, WaitFor)> {
+        if let Some(withdrawal) = self.withdrawals.pop() {
+            return Some(withdrawal);
+        }
         while self.unreported.first().is_some_and(|(due, _)| *due <= ticks) {
             let (_, arrival) = self.unreported.pop_first()?;
             let wait = self.waits.get_mut(&arrival).expect("a report ends with its wait");
@@ -225,6 +230,10 @@ impl<R> LockQueue<R> {
         let wait = self.waits.get(&arrival)?;
         let line = self.lines.get_mut(&wait.key)?;
         let taken = (line.take((wait.waiter, arrival))?, line.lock().clone());
+        if taken.0.job.named.is_some() && wait.report_at.is_none() {
+            let wait = WaitFor { waiter: wait.waiter, holder: Timestamp(0), key: wait.key.clone() };
+            self.withdrawals.push((arrival, wait));
+        }
         self.leave(arrival);
         Some(taken)
     }
