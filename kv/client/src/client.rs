@@ -11,7 +11,7 @@ use net::Backoff;
 use proto::admin_answer::{AdminAnswer, StoreStatus};
 use proto::region::{Located, NamedRegion};
 use proto::{InRegion, Message, Request, Response, admin, raw, scheduler};
-use tokio::sync::OnceCell;
+use tokio::sync::{OnceCell, watch};
 use tokio::time::Instant;
 
 use crate::connect::{Connect, Tcp};
@@ -49,6 +49,8 @@ struct Inner {
     scheduler: OnceCell<Client>,
     timestamps: Timestamps,
     open: Arc<OpenTransactions>,
+    /// Each removal of locks that runs in the background has a receiver.
+    cleanups: watch::Sender<()>,
     /// The cluster of the first store that it met; shared with the client of the scheduler.
     cluster: Arc<OnceLock<u64>>,
 }
@@ -130,6 +132,7 @@ impl Client {
             scheduler,
             timestamps,
             open: Arc::default(),
+            cleanups: watch::Sender::new(()),
             cluster,
         };
         let mut result = Ok(());
@@ -196,6 +199,10 @@ impl Client {
     /// The client of the scheduler.
     pub(crate) fn scheduler_client(&self) -> &OnceCell<Client> {
         &self.inner.scheduler
+    }
+
+    pub(crate) fn cleanups(&self) -> &watch::Sender<()> {
+        &self.inner.cleanups
     }
 
     /// The known leaders of transactional keys.

@@ -179,6 +179,13 @@ impl Client {
         self.transactions().collect_garbage(safe_point).await
     }
 
+    /// Waits until the locks of its ended transactions are removed, or for as long as they would live. A program should do so
+    /// before it exits: other clients have to resolve the locks that it leaves, and some wait until those expire.
+    pub async fn finish_transactions(&self) {
+        let limit = Duration::from_millis(locks::LOCK_TTL_MS);
+        drop(tokio::time::timeout(limit, self.cleanups().closed()).await);
+    }
+
     fn transactions(&self) -> Transactions {
         Transactions::new(Arc::new(self.clone()))
     }

@@ -114,11 +114,12 @@ impl Shell {
             strict: self.strict,
             failed: false,
         };
-        if interactive {
-            session.prompt(&global.addr)?
-        } else {
-            session.script()?
-        }
+        let ended = if interactive { session.prompt(&global.addr) } else { session.script() };
+        session.runtime.block_on(async {
+            session.txn = None;
+            session.client.finish_transactions().await;
+        });
+        ended?;
         Ok(if session.strict && session.failed { ExitCode::FAILURE } else { ExitCode::SUCCESS })
     }
 }

@@ -55,8 +55,7 @@ impl IsolationArg {
     }
 }
 
-/// Returns the options of a transaction. The program may end right after the commit, so nothing is left for the background
-/// that others would wait for.
+/// Returns the options of a transaction. The program ends right after the commit, so it would gain nothing from an asynchronous one.
 fn options(isolation: Isolation) -> TxnOptions {
     TxnOptions { isolation, commit: CommitProtocol::TwoPhase }
 }
@@ -153,12 +152,18 @@ pub(super) enum Step {
 }
 
 impl TxnArgs {
-    pub(crate) async fn run(self, global: &Global, mut out: Output) -> anyhow::Result<ExitCode> {
+    pub(crate) async fn run(self, global: &Global, out: Output) -> anyhow::Result<ExitCode> {
         let client = global.connect().await?;
+        let result = self.run_with(&client, out).await;
+        client.finish_transactions().await;
+        result
+    }
+
+    async fn run_with(self, client: &Client, mut out: Output) -> anyhow::Result<ExitCode> {
         out.encoding = self.encoding;
         let mut ending = Ending::Done;
         match self.command {
-            TxnCommand::Maintenance(command) => command.run(&client, &mut out).await?,
+            TxnCommand::Maintenance(command) => command.run(client, &mut out).await?,
             TxnCommand::Step(step) => {
                 let mut txn = client.begin_with(options(Isolation::Snapshot)).await?;
                 ending = step.run(&mut txn, &mut out).await?;

@@ -35,6 +35,11 @@ pub trait Cluster: Send + Sync {
     /// Runs a best-effort background task: if it is lost, other clients do its work.
     fn spawn(&self, task: Pending<'static, ()>);
 
+    /// Runs such a task that removes locks, for which others may be waiting.
+    fn spawn_cleanup(&self, task: Pending<'static, ()>) {
+        self.spawn(task);
+    }
+
     /// Makes garbage collection wait for a transaction while the result lives; `None` means that it does not wait.
     fn hold_versions(&self, _start_ts: Timestamp) -> Option<VersionHold> {
         None
@@ -87,6 +92,14 @@ impl Cluster for Client {
         if let Ok(runtime) = tokio::runtime::Handle::try_current() {
             runtime.spawn(task);
         }
+    }
+
+    fn spawn_cleanup(&self, task: Pending<'static, ()>) {
+        let running = self.cleanups().subscribe();
+        self.spawn(Box::pin(async move {
+            task.await;
+            drop(running);
+        }));
     }
 
     fn hold_versions(&self, start_ts: Timestamp) -> Option<VersionHold> {

@@ -159,7 +159,7 @@ impl Transactions {
     /// Commits the keys of a committed transaction in the background. A client that meets one of its locks first does so too.
     fn finish_later(self, keys: Vec<Bytes>, start_ts: Timestamp, commit_ts: Timestamp) {
         let noted = self.finishing.note(start_ts, commit_ts);
-        self.cluster.clone().spawn(Box::pin(async move {
+        self.cluster.clone().spawn_cleanup(Box::pin(async move {
             for keys in keys.chunks(STEP_KEYS) {
                 drop(self.step(Write::Commit { keys: keys.to_vec(), start_ts, commit_ts }).await);
             }

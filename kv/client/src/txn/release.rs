@@ -55,7 +55,7 @@ impl Transactions {
     /// Removes locks in the background. If that fails, they expire.
     pub(super) fn release_later(&self, release: Release) {
         let released = self.clone().release(release);
-        self.cluster.spawn(Box::pin(async move { drop(released.await) }));
+        self.cluster.spawn_cleanup(Box::pin(async move { drop(released.await) }));
     }
 
     /// Rolls back keys that may have been prewritten.

@@ -145,6 +145,7 @@ pub(crate) fn the_command_line_has_transactions() {
     let file =
         programs.file("transfer", "get alice --for-update\nput alice 90\n# the rest\nput bob 10\n");
     running.client(&format!("txn run {file}"));
+    assert_eq!(running.client("txn locks"), "");
     assert_eq!(running.client("txn scan"), "alice\t90\nbob\t10");
     let file = programs.file("late", "put alice 0\ninsert bob 1\n");
     assert!(running.client_fails(&format!("txn run {file}")).contains("exists"));
@@ -158,7 +159,7 @@ pub(crate) fn the_command_line_has_transactions() {
         running.client("admin regions").matches("txn:bob").count() >= 2
     });
     let words: Vec<&str> = versions.lines().map(|line| line.split_once(' ').unwrap().1).collect();
-    assert_eq!(words, ["put 90", "put 100"]);
+    assert_eq!(words, ["rollback", "put 90", "put 100"]);
     let bench = "bench --fill --verify --requests 200";
     let one = "--connections 1 --keys 100 --mix update,get --update-keys 5";
     running.client(&format!("{bench} --txn async {one}"));
