@@ -8,7 +8,6 @@ mod buckets;
 mod hash_table;
 mod memory;
 mod paged;
-mod partial;
 mod profile;
 mod random;
 mod sorter;

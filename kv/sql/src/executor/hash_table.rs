@@ -1,5 +1,7 @@
 //! Rows that are read once and used many times, by [joins](super::hash) and [subqueries](super::subquery): [`HashTable`].
 
+mod partial;
+
 use std::borrow::Cow;
 use std::cell::{OnceCell, RefCell};
 use std::cmp::Ordering;
@@ -10,13 +12,13 @@ use foldhash::{HashMap, HashMapExt};
 
 use super::buckets::{self, Buckets};
 use super::memory::Reservation;
-use super::partial::PartialKeys;
 use super::sorter::Sorter;
 use super::{Evaluator, Executor};
 use crate::codec::key;
 use crate::datum::Value;
 use crate::error::Result;
 use crate::plan::{Expr, Plan, Slot};
+use partial::PartialKeys;
 
 /// A table that may continue in a file takes this part of a statement's memory.
 const MEMORY_SHARE: usize = 2;
@@ -48,7 +50,7 @@ pub(super) struct HashTable {
     /// The positions of its rows in the order of their first values, if it has no keys.
     order: OnceCell<Vec<usize>>,
     /// Its rows by parts of their keys, if the key is the whole row.
-    pub(super) partial: RefCell<PartialKeys>,
+    partial: RefCell<PartialKeys>,
     /// The values of the outer slots for which it was built.
     outer: Vec<Value>,
     /// The ids of the tables that were scanned for it.

@@ -5,12 +5,12 @@
 
 use foldhash::{HashMap, HashSet};
 
-use super::Executor;
-use super::hash_table::{HashTable, Row, hash_key};
-use super::memory::Reservation;
+use super::{HashTable, Row, hash_key};
 use crate::codec::key;
 use crate::datum::Value;
 use crate::error::Result;
+use crate::executor::Executor;
+use crate::executor::memory::Reservation;
 
 /// A table with fewer rows is compared row by row.
 const ROWS_MIN: usize = 16;
@@ -34,7 +34,7 @@ struct Index {
 
 impl Executor<'_> {
     /// Returns the value of `IN` for a table whose keys are its whole rows; `None` if the rows have to be compared.
-    pub(super) fn test_by_partial_keys(
+    pub(in crate::executor) fn test_by_partial_keys(
         &mut self,
         table: &HashTable,
         row: &[Value],
