@@ -120,7 +120,7 @@ impl<'a> Reader<'a> {
         let (at_start, mut found) = (version_key(key, start_ts), Ok(false));
         let mut visit = |version: &[u8], head: &[u8]| {
             found = Record::parse(head).ok_or_else(|| invalid("a record")).map(|(record, _)| {
-                record.start_ts == start_ts || record.has_rollback && version == at_start
+                start_ts == record.start_ts || record.has_rollback && version == at_start
             });
             if matches!(found, Ok(false)) { Next::Pair } else { Next::Stop }
         };
@@ -265,7 +265,7 @@ impl<'a> MvccTxn<'a> {
 
     /// Whether a record stands where the rollback of this transaction would.
     pub(crate) fn has_record_at_start(&self, key: &[u8]) -> engine::Result<bool> {
-        Ok(self.record_at(key, self.start_ts)?.is_some())
+        self.record_at(key, self.start_ts).map(|it| it.is_some())
     }
 
     /// Returns the write record stored at exactly `ts`, with one lookup in the reader's view.
