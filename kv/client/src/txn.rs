@@ -192,6 +192,11 @@ impl Client {
 }
 
 impl Transactions {
+    /// Returns the time since a reading of the [clock](Cluster::clock).
+    fn time_since(&self, reading: Option<Duration>) -> Option<Duration> {
+        Some(self.cluster.clock()?.saturating_sub(reading?))
+    }
+
     /// See [`Client::begin_with`].
     ///
     /// # Errors
@@ -364,7 +369,7 @@ impl Transaction {
     /// Returns at least the time since its start; `None` without a [clock](Cluster::clock).
     #[must_use]
     pub fn age(&self) -> Option<Duration> {
-        Some(self.snapshot.txns().cluster.clock()?.saturating_sub(self.begun?))
+        self.snapshot.txns().time_since(self.begun)
     }
 
     fn check_failure(&self) -> Result<()> {

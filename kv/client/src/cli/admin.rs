@@ -296,15 +296,10 @@ async fn change_membership(global: &Global, request: &AdminRequest) -> anyhow::R
 /// Interval between progress messages while a peer is added.
 const PROGRESS: Duration = Duration::from_secs(5);
 
-/// Whether a request changes who leads a region or which stores hold it: this takes several steps, one per
+/// Whether a request changes which stores hold a region: this takes several steps, one per
 /// request.
 fn changes_membership(request: &AdminRequest) -> bool {
-    matches!(
-        request,
-        AdminRequest::TransferLeader { .. }
-            | AdminRequest::AddPeer { .. }
-            | AdminRequest::RemovePeer { .. }
-    )
+    matches!(request, AdminRequest::AddPeer { .. } | AdminRequest::RemovePeer { .. })
 }
 
 /// Repeats a request until the change is done, retrying on transient errors such as an election, another change, or a

@@ -1,7 +1,7 @@
 //! A request for pessimistic locks, from its first attempt until they are granted.
 //!
 //! Programs avoid deadlocks by locking keys in one order. A region grants all keys of a request or none, but several regions
-//! are asked at once. So a request that meets another transaction's lock gives up what it has got, and never waits while it
+//! are asked at once. So a request that meets another transaction's lock releases the keys that were granted, and never waits while it
 //! has a later key. Within one region it does so too after a first wait, since its keys may never be free at the same time.
 //!
 //! ```text
@@ -54,14 +54,16 @@ enum Attempt {
     Blocked(usize),
 }
 
-/// What an attempt has waited for.
+/// The state of an attempt between its requests.
 struct Waits<'a> {
     txns: &'a Transactions,
     waiter: Timestamp,
     patience: Patience,
     /// The scheduler keeps a wait for seconds, so those for these keys are withdrawn if the attempt fails or is dropped.
     keys: BTreeSet<Bytes>,
+    /// Whether several keys are divided at their first refusal, also within one region.
     is_hasty: bool,
+    /// Whether a request has waited in a store's queue.
     has_queued: bool,
     /// Whether it has resolved locks without waiting for them.
     has_resolved: bool,
@@ -129,7 +131,7 @@ impl Transaction {
         Ok(all)
     }
 
-    /// Gives up the locks that a blocked attempt may have got, unless it had them before.
+    /// Releases the keys of a blocked attempt, except those that the transaction had locked before.
     async fn yield_keys(&mut self, asked: &[Bytes], held: &[Bytes]) -> Result<()> {
         if self.has_unremembered_locks || !self.spans_regions(asked) {
             return Ok(());

@@ -193,7 +193,9 @@ impl Transactions {
         }
     }
 
-    /// Whether a lock is gone of a cycle that a wait for `key` would close. The scheduler keeps a wait for a while after its
+    /// Checks the locks of the cycle that a wait for `key` would close, and returns whether one is gone.
+    ///
+    /// The scheduler keeps a wait for a while after its
     /// holder has given the key up, and that holder may then wait itself. Such a wait is withdrawn.
     async fn is_broken(&self, key: &Bytes, cycle: &[WaitFor]) -> bool {
         let closing = cycle.first().zip(cycle.last()).map(|(first, last)| WaitFor {
@@ -399,10 +401,8 @@ impl KeepAlive {
         let renew = async move {
             loop {
                 txns.cluster.sleep(Duration::from_millis(LOCK_TTL_MS / 3)).await;
-                let by_clock =
-                    txns.cluster.clock().zip(begun).map(|(now, begun)| now.saturating_sub(begun));
-                let by_clock = by_clock.map(|age| age.as_millis() as u64);
-                // The scheduler's time may have jumped, so it has the first word.
+                let by_clock = txns.time_since(begun).map(|age| age.as_millis() as u64);
+                // The scheduler's time may have jumped, so its timestamp is preferred.
                 let age_ms = tokio::select! {
                     biased;
                     now = txns.timestamp() => now.ok().map(|now| start_ts.ms_until(now)),

@@ -173,13 +173,19 @@ fn a_request_to_watch_goes_to_the_next_leader() {
     assert!(Watch::begun(Cf::Default, key, cluster.answers[&call].as_ref().unwrap()).is_some());
 }
 
+/// Returns a cluster in which a store has counted once in both regions, and the second has lost its leader since.
+fn with_second_region_lost(store: u64) -> Cluster {
+    let mut cluster = Cluster::hibernating(2, ReadMode::Quorum);
+    cluster.ask(store, add_to_both());
+    cluster.severed = Some(RegionId(2));
+    cluster.ticks(40);
+    cluster
+}
+
 #[test]
 fn a_chunk_that_waits_for_a_lost_region_leaves_its_other_keys_free() {
     for store in STORES {
-        let mut cluster = Cluster::hibernating(2, ReadMode::Quorum);
-        cluster.ask(store, add_to_both());
-        cluster.severed = Some(RegionId(2));
-        cluster.ticks(40);
+        let mut cluster = with_second_region_lost(store);
         let wide = cluster.ask(store, add_to_both());
         let single = cluster.ask(store, Chunk::from(vec![add(1)]));
         cluster.ticks(5);
@@ -197,10 +203,7 @@ fn a_chunk_that_waits_for_a_lost_region_leaves_its_other_keys_free() {
 #[test]
 fn all_chunks_that_need_a_lost_region_give_way_at_once() {
     for store in STORES {
-        let mut cluster = Cluster::hibernating(2, ReadMode::Quorum);
-        cluster.ask(store, add_to_both());
-        cluster.severed = Some(RegionId(2));
-        cluster.ticks(40);
+        let mut cluster = with_second_region_lost(store);
         submit(&mut cluster, store, vec![add_to_both(); 10]);
         cluster.settle();
         let single = cluster.ask(store, Chunk::from(vec![add(1)]));

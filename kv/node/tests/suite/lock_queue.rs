@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use engine::bitcask;
 use proto::outcome::{Response, Time};
-use proto::peer::RegionId;
+use proto::peer::{Epoch, RegionId};
 use proto::txn::{self, KeyError, PessimisticLock, Timestamp};
 use raft::ReadMode;
 use tinykv_node::{Chunk, Request};
@@ -88,12 +88,18 @@ fn commit(start_ts: u64) -> Chunk {
     Chunk::from(vec![txn::Write::from(prewrite).into(), commit.into()])
 }
 
-#[test]
-fn a_commit_wakes_one_client_of_tikv_and_a_tick_the_others() {
+/// Returns a cluster in which a client of TiKV holds the lock, the leader, and the region that such clients name.
+fn locked_by_tikv() -> (Cluster, u64, Option<(RegionId, Epoch)>) {
     let mut cluster = led();
     let store = cluster.leader(1);
     let named = Some((RegionId(1), cluster.raft(store).region(RegionId(1)).unwrap().epoch));
     cluster.ask_in(store, lock(10, 0), named);
+    (cluster, store, named)
+}
+
+#[test]
+fn a_commit_wakes_one_client_of_tikv_and_a_tick_the_others() {
+    let (mut cluster, store, named) = locked_by_tikv();
     let waiting = [20, 30, 40, 50].map(|it| cluster.ask_in(store, lock(it, 1000), named));
     let conflicts = |cluster: &Cluster| {
         waiting.map(|call| match response(cluster, call) {
@@ -114,10 +120,7 @@ fn a_commit_wakes_one_client_of_tikv_and_a_tick_the_others() {
 /// Its transaction may go on, and the holder may then wait for it without a deadlock.
 #[test]
 fn the_wait_of_a_client_of_tikv_is_withdrawn_when_it_ends() {
-    let mut cluster = led();
-    let store = cluster.leader(1);
-    let named = Some((RegionId(1), cluster.raft(store).region(RegionId(1)).unwrap().epoch));
-    cluster.ask_in(store, lock(10, 0), named);
+    let (mut cluster, store, named) = locked_by_tikv();
     cluster.ask_in(store, lock_under("other".into(), 20, 100), named);
     cluster.ticks(3);
     cluster.node(store).set_time(Time(100));

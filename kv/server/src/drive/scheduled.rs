@@ -1,6 +1,5 @@
 //! A store of a cluster with a scheduler: its registration at the start, and its heartbeats.
 
-use std::collections::BTreeSet;
 use std::fs;
 use std::io;
 use std::net::{SocketAddr, TcpStream, ToSocketAddrs};
@@ -309,12 +308,12 @@ pub(super) async fn report(
                 for store in &heard.stores {
                     peers.meet(store.store.0, &store.addresses.peer);
                 }
-                if !heard.stores.is_empty() {
-                    let listed: BTreeSet<u64> = heard.stores.iter().map(|it| it.store.0).collect();
-                    peers.forget_unless(|store| listed.contains(&store));
+                let listed = (!heard.stores.is_empty()).then(|| roster.with(&heard.stores));
+                if let Some(listed) = &listed {
+                    peers.forget_unless(|store| listed.others.contains_key(&store));
                 }
-                if !heard.stores.is_empty() && roster.with(&heard.stores) != roster {
-                    roster = roster.with(&heard.stores);
+                if let Some(listed) = listed.filter(|it| *it != roster) {
+                    roster = listed;
                     let (roster, folder, gossip) = (roster.clone(), folder.clone(), gossip.clone());
                     let save = move || {
                         roster.save(&folder);

@@ -305,7 +305,7 @@ fn by_region<'a>(
     })
 }
 
-fn region_of((_, key): &Key, directory: &Directory) -> Option<RegionId> {
+pub(super) fn region_of((_, key): &Key, directory: &Directory) -> Option<RegionId> {
     directory.region_of(&encode_key(key)).map(|region| region.id)
 }
 

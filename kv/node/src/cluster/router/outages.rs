@@ -7,11 +7,11 @@ use std::collections::BTreeSet;
 
 use proto::peer::RegionId;
 
+use super::atomic::region_of;
 use super::topology::Topology;
 use crate::cluster::job::Via;
 use crate::cluster::shards::Regions;
 use crate::raw::command::Command;
-use crate::raw::format::encode_key;
 
 /// Ticks for which a chunk keeps its holds without a leader. A transfer or a split takes fewer.
 pub(super) const PATIENCE_TICKS: u64 = 3;
@@ -38,7 +38,7 @@ impl Outages {
         regions: &Regions,
     ) -> Option<RegionId> {
         let keys = commands.iter().take_while(|_| !self.0.is_empty()).flat_map(Command::keys);
-        keys.filter_map(|(_, key)| Some(topology.directory().region_of(&encode_key(&key))?.id))
+        keys.filter_map(|key| region_of(&key, topology.directory()))
             .find(|id| self.0.contains(id) && is_down(*id, topology, regions))
     }
 
