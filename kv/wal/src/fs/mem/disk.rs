@@ -20,6 +20,8 @@ const ROOT: Inode = 0;
 #[derive(Clone, Debug)]
 pub(super) struct Disk {
     inodes: BTreeMap<Inode, Arc<Node>>,
+    /// Files that have lost their last name. They stay while they are open, or a crash may bring a name back.
+    unnamed: BTreeSet<Inode>,
     next: Inode,
 }
 
@@ -89,18 +91,18 @@ impl Disk {
     /// Creates an empty disk.
     pub(super) fn new() -> Disk {
         let root = Arc::new(Node::Folder(Folder::default()));
-        Disk { inodes: BTreeMap::from([(ROOT, root)]), next: ROOT + 1 }
+        Disk { inodes: BTreeMap::from([(ROOT, root)]), unnamed: BTreeSet::new(), next: ROOT + 1 }
     }
 
     /// The bytes of all files that have a name or one of these handles.
     pub(super) fn used(&self, open: &BTreeMap<Inode, usize>) -> u64 {
-        let named = self.folders().flat_map(|folder| folder.live.values());
-        let inodes: BTreeSet<&Inode> = named.chain(open.keys()).collect();
-        let files = inodes.into_iter().map(|inode| match self.inodes.get(inode).map(|n| &**n) {
-            Some(Node::File(content)) => content.live.len(),
-            _ => 0,
-        });
-        files.sum()
+        let size = |node: &Arc<Node>| match &**node {
+            Node::File(content) => content.live.len(),
+            Node::Folder(_) => 0,
+        };
+        let freed = self.unnamed.iter().filter(|inode| !open.contains_key(inode));
+        self.inodes.values().map(size).sum::<u64>()
+            - freed.map(|inode| size(&self.inodes[inode])).sum::<u64>()
     }
 
     /// The content of a file, by number.
@@ -171,9 +173,10 @@ impl Disk {
 
     /// Removes the name of a file.
     pub(super) fn remove(&mut self, path: &Path) -> io::Result<()> {
-        self.find_file(path)?;
+        let inode = self.find_file(path)?;
         let (parent, name) = self.find_parent(path)?;
         self.folder_mut(parent)?.change(Change::Unlink { name });
+        self.unlinked(inode);
         Ok(())
     }
 
@@ -182,7 +185,8 @@ impl Disk {
     pub(super) fn rename(&mut self, from: &Path, to: &Path) -> io::Result<()> {
         let inode = self.find(from)?;
         let is_folder = self.folder(inode).is_ok();
-        if let Ok(target) = self.find(to) {
+        let replaced = self.find(to).ok();
+        if let Some(target) = replaced {
             match self.folder(target) {
                 _ if target == inode => return Ok(()),
                 Ok(_) if !is_folder => return Err(io::ErrorKind::IsADirectory.into()),
@@ -201,6 +205,9 @@ impl Disk {
             self.folder_mut(to_parent)?.change(Change::Link { name: to, inode });
             self.folder_mut(from_parent)?.change(Change::Unlink { name: from });
         }
+        if let Some(target) = replaced.filter(|_| !is_folder) {
+            self.unlinked(target);
+        }
         Ok(())
     }
 
@@ -214,17 +221,25 @@ impl Disk {
 
     /// Drops files that are unreachable by name and not open.
     pub(super) fn collect(&mut self, open: &BTreeMap<Inode, usize>) {
-        let linked: BTreeSet<Inode> = self.folders().flat_map(Folder::links).collect();
-        self.inodes.retain(|inode, node| {
-            matches!(**node, Node::Folder(_)) || linked.contains(inode) || open.contains_key(inode)
-        });
+        let closed = self.unnamed.iter().filter(|inode| !open.contains_key(inode));
+        for inode in closed.copied().collect::<Vec<_>>() {
+            self.collect_file(inode);
+        }
     }
 
     /// Drops a file that is not open, if it is unreachable by name.
     pub(super) fn collect_file(&mut self, inode: Inode) {
-        let is_file = matches!(*self.inodes[&inode], Node::File(_));
-        if is_file && !self.folders().flat_map(Folder::links).any(|it| it == inode) {
+        let is_linked = || self.folders().flat_map(Folder::links).any(|it| it == inode);
+        if self.unnamed.contains(&inode) && !is_linked() {
+            self.unnamed.remove(&inode);
             self.inodes.remove(&inode);
+        }
+    }
+
+    /// Records that a file has lost a name. A crash in a rename may have left it another.
+    fn unlinked(&mut self, inode: Inode) {
+        if !self.folders().any(|folder| folder.live.values().any(|it| *it == inode)) {
+            self.unnamed.insert(inode);
         }
     }
 
@@ -238,7 +253,7 @@ impl Disk {
 
     /// The disk after a crash. Only what can still be reached is asked about, in a fixed order.
     pub(super) fn crash(&self, choose: &mut dyn Choose) -> Disk {
-        let mut after = Disk { inodes: BTreeMap::new(), next: self.next };
+        let mut after = Disk { inodes: BTreeMap::new(), next: self.next, ..Disk::new() };
         let mut left = vec![ROOT];
         let mut seen = BTreeSet::from([ROOT]);
         while let Some(inode) = left.pop() {
