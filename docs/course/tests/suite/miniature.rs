@@ -190,6 +190,7 @@ impl Tree {
         let mut shell = Command::new("sh");
         shell.args(["-c", line]).current_dir(&self.root).stdin(Stdio::null());
         shell.env("PATH", path).env("RUST_BACKTRACE", "0");
+        shell.env("CARGO_PROFILE_DEV_DEBUG", "false").env("CARGO_INCREMENTAL", "0");
         for inherited in ["CARGO_TARGET_DIR", "MAKEFLAGS", "ARGS", "FULL"] {
             shell.env_remove(inherited);
         }

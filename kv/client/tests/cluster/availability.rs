@@ -34,7 +34,7 @@ const PROGRESS: u64 = 60;
 const LONG_FAULT: Duration = Duration::from_secs(10);
 
 /// Interval at which the stores are asked whether they have converged.
-const POLL: Duration = Duration::from_millis(20);
+const POLL: Duration = Duration::from_millis(100);
 
 /// Sets that are written at a time, and as many counters.
 const KEYS: u64 = 8;
@@ -168,7 +168,12 @@ async fn progress(calls: &Calls, duration: Duration) {
 async fn converge(programs: &Programs, calls: &Calls) -> Duration {
     calls.load.send_replace(Load::Pause);
     let (began, mut poll) = (Instant::now(), tokio::time::interval(POLL));
-    while !has_converged(&look(programs).await) {
+    let mut stores = Vec::new();
+    for address in programs.column("native_address") {
+        let client = Client::connect(address.as_str().unwrap(), Options::default());
+        stores.push(client.await.unwrap().ring(Level::One));
+    }
+    while !has_converged(&look(&stores).await) {
         poll.tick().await;
     }
     calls.load.send_replace(Load::Write);
@@ -176,12 +181,10 @@ async fn converge(programs: &Programs, calls: &Calls) -> Duration {
 }
 
 /// Returns the status of each store.
-async fn look(programs: &Programs) -> Vec<Status> {
+async fn look(stores: &[Ring]) -> Vec<Status> {
     let mut all = Vec::new();
-    for address in programs.column("native_address") {
-        let address = address.as_str().unwrap().to_owned();
-        let client = Client::connect(address, Options::default()).await.unwrap();
-        all.push(client.ring(Level::One).status().await.unwrap());
+    for store in stores {
+        all.push(store.status().await.unwrap());
     }
     all
 }

@@ -148,7 +148,9 @@ fn pipelines_of_many_connections_get_their_own_answers() {
 /// A region answers only as many commands as fit into 16 MiB.
 #[test]
 fn large_replies_across_regions_are_all_given() {
-    let cluster = Cluster::start(1, &FLAGS);
+    let mut cluster = Cluster::prepare(1, &FLAGS, [].into());
+    cluster.has_large_entries = true;
+    cluster.start_store(1);
     let (mut client, value) = (cluster.client(1), vec![b'x'; 1 << 20]);
     for number in 0..18 {
         assert_eq!(client.run_words(&[b"SET", format!("a{number}").as_bytes(), &value]), "OK");

@@ -124,7 +124,7 @@ impl Client {
             // Back off after a failure, to avoid a busy loop. The short form shares the machine with other tests.
             let pause = match (failed, super::env("MINUTES", 0)) {
                 (true, _) => 100..300,
-                (false, 0) => 1..60,
+                (false, 0) => 1..100,
                 (false, _) => 1..6,
             };
             sleep(Duration::from_millis(self.random.random_range(pause))).await;

@@ -66,7 +66,7 @@ impl Timestamps {
 /// Asks again and again. A timestamp must be later than all that were answered before it was asked for.
 async fn call(client: Client, shared: Arc<Shared>) {
     // A steady rate, since the servers need the cores.
-    let mut pace = tokio::time::interval(std::time::Duration::from_millis(20));
+    let mut pace = tokio::time::interval(std::time::Duration::from_millis(50));
     pace.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     loop {
         pace.tick().await;
