@@ -246,7 +246,8 @@ impl<'de> Deserialize<'de> for Spot {
 
 /// Leaves a mark in the run of this thread.
 pub fn mark(name: &'static str) {
-    debug_assert!(WORLD.contains(&name), "`{name}` is missing in the list of marks");
+    let is_listed = || WORLD.contains(&name);
+    assert!(!mark::ARE_RECORDED || is_listed(), "`{name}` is missing in the list of marks");
     mark::leave(name);
 }
 

@@ -19,7 +19,8 @@ use crate::workspace::cargo;
 pub(crate) const OVERLAY: &str = "docs/course/start";
 
 /// Files and folders that no stage needs.
-const LEFT_OUT: [&str; 21] = [
+const LEFT_OUT: [&str; 22] = [
+    ".cargo/rustc",
     ".ci",
     "deny.toml",
     "docs/course/cost.sh",

@@ -35,6 +35,9 @@ const FORBIDDEN: [(&str, &str); 5] = [
 const FORBIDDEN_IN_TESTS: [(&str, &str); 1] =
     [(concat!("time::sl", "eep("), "wait for an event, or use virtual time")];
 
+/// The packages whose profile in the root manifest turns debug assertions off.
+const WITHOUT_DEBUG_ASSERTIONS: [&str; 5] = ["kv/node", "kv/server", "kv/sim", "kv/sql", "proto"];
+
 /// Checks a Rust file.
 pub(super) fn check(file: &Path, text: &str) -> Vec<Finding> {
     let mut findings = Vec::new();
@@ -76,6 +79,11 @@ pub(super) fn check(file: &Path, text: &str) -> Vec<Finding> {
             findings.push(at("an error is read by people; write its parts with `{}`"));
         }
         let code = line.split("//").next().unwrap_or_default();
+        if WITHOUT_DEBUG_ASSERTIONS.iter().any(|it| file.starts_with(it))
+            && code.contains("debug_assert!")
+        {
+            findings.push(at("this crate is built without debug assertions; write `assert!`"));
+        }
         let tests: &[(&str, &str)] = if is_test(file) { &FORBIDDEN_IN_TESTS } else { &[] };
         for (call, instead) in FORBIDDEN.iter().chain(tests) {
             // A support module of several test programs cannot expect: one uses it, another not.

@@ -445,7 +445,7 @@ impl Writer<'_> {
     ) {
         // stage 1b
         self.bytes += key.len() + data.len();
-        debug_assert!(RAW_CFS.contains(&cf), "the front doors take these column families only");
+        assert!(RAW_CFS.contains(&cf), "the front doors take these column families only");
         let old = stored.and_then(|stored| stored.expiry);
         let new = match expiry {
             Expiry::Never => None,

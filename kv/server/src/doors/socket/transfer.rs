@@ -27,7 +27,7 @@ pub(super) struct Transfer {
 
 impl Transfer {
     pub(super) fn new(socket: &Arc<TcpStream>, kind: Kind, buffer: BytesMut) -> Transfer {
-        debug_assert!(buffer.capacity() > 0, "a result of 0 means the end of the stream");
+        assert!(buffer.capacity() > 0, "a result of 0 means the end of the stream");
         Transfer { socket: Arc::clone(socket), kind, buffer, result: None }
     }
 
