@@ -76,8 +76,9 @@ fn workspace(text: &str, has_stubs: bool) -> String {
     let tables = tables(text).into_iter().filter_map(|(head, table)| match head {
         "[profile.dev]" => Some(PROFILE),
         "[profile.dev.package.\"*\"]" => None,
-        // No suite needs fast ciphers, searches, wake-ups or scripts.
-        "[profile.dev.package.graviola]"
+        // No suite needs checked command lines, or fast ciphers, searches, wake-ups or scripts.
+        "[profile.dev.package.clap_builder]"
+        | "[profile.dev.package.graviola]"
         | "[profile.dev.package.memchr]"
         | "[profile.dev.package.tokio]"
         | "[profile.dev.package.rilua]" => None,
