@@ -18,3 +18,12 @@ pub struct WaitFor {
     #[serde(rename = "k")]
     pub key: Bytes,
 }
+
+impl WaitFor {
+    /// Creates the report that ends a transaction's wait for a key. It replaces the earlier one with a wait for the
+    /// timestamp zero, which no transaction has.
+    #[must_use]
+    pub fn withdrawal(waiter: Timestamp, key: Bytes) -> WaitFor {
+        WaitFor { waiter, holder: Timestamp(0), key }
+    }
+}

@@ -213,10 +213,9 @@ impl Transactions {
         false
     }
 
-    /// Removes an edge from the scheduler's wait-for graph. A wait for a key replaces the earlier one, and no transaction has the
-    /// timestamp zero. If that fails, the edge expires.
+    /// Removes an edge from the scheduler's wait-for graph. If that fails, the edge expires.
     pub(super) async fn withdraw_wait(&self, waiter: Timestamp, key: Bytes) {
-        let wait = WaitFor { waiter, holder: Timestamp(0), key };
+        let wait = WaitFor::withdrawal(waiter, key);
         drop(self.ask_scheduler(scheduler::Request::Wait(wait)).await);
     }
 

@@ -231,8 +231,7 @@ impl<R> LockQueue<R> {
         let line = self.lines.get_mut(&wait.key)?;
         let taken = (line.take((wait.waiter, arrival))?, line.lock().clone());
         if taken.0.job.named.is_some() && wait.report_at.is_none() {
-            let wait = WaitFor { waiter: wait.waiter, holder: Timestamp(0), key: wait.key.clone() };
-            self.withdrawals.push((arrival, wait));
+            self.withdrawals.push((arrival, WaitFor::withdrawal(wait.waiter, wait.key.clone())));
         }
         self.leave(arrival);
         Some(taken)
