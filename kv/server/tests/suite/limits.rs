@@ -103,26 +103,25 @@ fn a_client_that_takes_no_answers_is_closed() {
 }
 
 /// Has connections ask for 64 MiB each without taking any of it, until one is closed; those before
-/// it go on, and others are served.
-fn ask_without_reading(door: impl Fn(&Running) -> SocketAddr, ask: &[u8]) {
+/// it go on, and others are served. A door that `may_refuse` reads can stay within the limit without closing any.
+fn ask_without_reading(door: impl Fn(&Running) -> SocketAddr, ask: &[u8], may_refuse: bool) {
     let server = start::start_memory(&["--max-pending-answers=8MiB", "--write-timeout=1h"]);
     let mut client = Resp::connect(start::resp(&server));
     client.run_words(&[b"SET", b"large", &vec![b'x'; 4 << 20]]);
     let mut silent: Vec<TcpStream> = Vec::new();
-    while rejected(&server, "answers") < 1.0 {
-        if silent.len() < 100 {
-            silent.push(TcpStream::connect(door(&server)).unwrap());
-            // One that is closed takes no more.
-            let _ = silent.last_mut().unwrap().write_all(&ask.repeat(16));
-        }
+    let status = server.addresses().status.unwrap();
+    wait_until("the limit on answers takes effect", || {
+        silent.push(TcpStream::connect(door(&server)).unwrap());
+        // One that is closed takes no more.
+        let _ = silent.last_mut().unwrap().write_all(&ask.repeat(16));
         assert_eq!(client.run("PING"), "PONG");
-        let status = server.addresses().status.unwrap();
         let waiting = http::metric(status, "tinykv_pending_answer_bytes");
         assert!(waiting < f64::from(16 << 20), "{waiting}");
-    }
+        let is_full = silent.len() >= 100 && waiting > f64::from(4 << 20);
+        rejected(&server, "answers") >= 1.0 || may_refuse && is_full
+    });
     // A disconnect releases the client's buffers.
     drop(silent);
-    let status = server.addresses().status.unwrap();
     wait_until("no answer is pending", || {
         http::metric(status, "tinykv_pending_answer_bytes") <= 0.0
     });
@@ -131,12 +130,12 @@ fn ask_without_reading(door: impl Fn(&Running) -> SocketAddr, ask: &[u8]) {
 
 #[test]
 fn clients_that_take_no_answers_share_a_bounded_room() {
-    ask_without_reading(start::resp, &encode(&[b"GET", b"large"]));
+    ask_without_reading(start::resp, &encode(&[b"GET", b"large"]), false);
     let key = Bytes::from_static(b"large");
     let get = proto::raw::Request::Get { cf: "default".to_owned(), key };
     let mut ask = BytesMut::new();
     proto::Message::Request(proto::Request::Raw(get)).encode(1, 1 << 20, &mut ask).unwrap();
-    ask_without_reading(|server| server.addresses().native.unwrap(), &ask);
+    ask_without_reading(|server| server.addresses().native.unwrap(), &ask, true);
 }
 
 /// Ten connections begin a large request each, and do not end it: the server takes no more of them than
