@@ -80,7 +80,7 @@ pub(super) fn check(file: &Path, text: &str) -> Vec<Finding> {
         }
         let code = line.split("//").next().unwrap_or_default();
         if WITHOUT_DEBUG_ASSERTIONS.iter().any(|it| file.starts_with(it))
-            && code.contains("debug_assert!")
+            && ["debug_assert!", "debug_assert_"].iter().any(|it| code.contains(it))
         {
             findings.push(at("this crate is built without debug assertions; write `assert!`"));
         }

@@ -89,6 +89,13 @@ fn a_long_file() {
 }
 
 #[test]
+fn a_debug_assertion_that_would_never_run() {
+    let sample = "//! A file.\ndebug_assert!(true);\n";
+    one(&rust::check(Path::new("kv/node/src/a.rs"), sample), "kv/node/src/a.rs:2", "`assert!`");
+    assert_eq!(rust::check(Path::new("kv/wal/src/a.rs"), sample), []);
+}
+
+#[test]
 fn a_long_function() {
     let function =
         |lines: usize| format!("    fn f() {{\n{}    }}\n", "        x();\n".repeat(lines));
