@@ -45,7 +45,7 @@ impl Programs {
     fn command(&self, command: &str) -> Command {
         let mut program = Command::new(self.folder.path().join("tinykv"));
         program.args(["cluster", "--path"]).arg(self.path()).args(command.split(' '));
-        program.env("TINYKV_WAL_SEGMENT_SIZE", "2MiB");
+        program.env("TINYKV_WAL_SEGMENT_SIZE", "1MiB");
         program
     }
 

@@ -127,7 +127,7 @@ impl Cluster {
         scheduled: Option<RegionLimits>,
     ) -> Cluster {
         let open = |store: u64| {
-            let (segment_bytes, pool_segments) = (4 << 20, 1);
+            let (segment_bytes, pool_segments) = (1 << 20, 1);
             let options = wal::Options {
                 segment_bytes,
                 pool_segments,

@@ -19,7 +19,7 @@ pub struct Opened {
 
 pub fn open(store: u64) -> Opened {
     let fs = Arc::new(MemFs::new());
-    let options = wal::Options { segment_bytes: 4 << 20, pool_segments: 1, ..Default::default() };
+    let options = wal::Options { segment_bytes: 1 << 20, pool_segments: 1, ..Default::default() };
     let (mut wal, report) = Wal::<LogEntry>::open(fs, Path::new("wal"), options).unwrap();
     let engine: Arc<dyn Engine> = Arc::new(Memory::new());
     let applier = Applier::open(Arc::clone(&engine), RawMachine::default()).unwrap();

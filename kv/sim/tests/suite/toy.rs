@@ -12,6 +12,7 @@ use raft::{
 use rand::rngs::SmallRng;
 use rand::{RngExt, SeedableRng};
 use serde::{Deserialize, Serialize};
+use serde_json::value::{RawValue, to_raw_value};
 use tinykv_sim::ask::{Ask, Reply};
 use tinykv_sim::clock::Shown;
 use tinykv_sim::history::Op;
@@ -40,7 +41,14 @@ struct Stored {
     term: u64,
     vote: Option<u64>,
     commit: u64,
-    entries: Vec<(u64, u64, String)>,
+    /// Index, term and command of each entry. They stay encoded, since each write saves them all.
+    entries: Vec<Box<RawValue>>,
+}
+
+impl Stored {
+    fn entries(&self) -> impl Iterator<Item = (u64, u64, String)> {
+        self.entries.iter().map(|entry| serde_json::from_str(entry.get()).unwrap())
+    }
 }
 
 /// A portion of raft's work that is not yet written.
@@ -124,7 +132,9 @@ impl Toy {
             let at = usize::try_from(entry.index.0).unwrap() - 1;
             self.stored.entries.truncate(at);
             let command = String::from_utf8(data.to_vec()).unwrap();
-            self.stored.entries.push((entry.index.0, entry.term.0, command));
+            self.stored
+                .entries
+                .push(to_raw_value(&(entry.index.0, entry.term.0, command)).unwrap());
         }
         if let Err(error) = self.save() {
             self.output.stopped = Some(error.to_string());
@@ -244,9 +254,9 @@ impl Process for Toy {
         }
         let members = Membership::of_voters(1..=setup.stores);
         let mut storage = MemStorage::with_membership(members);
-        let entries = stored.entries.iter().map(|(index, term, data)| {
-            let payload = Payload::Normal(Bytes::from(data.clone()));
-            Entry { index: Index(*index), term: Term(*term), payload }
+        let entries = stored.entries().map(|(index, term, data)| {
+            let payload = Payload::Normal(Bytes::from(data));
+            Entry { index: Index(index), term: Term(term), payload }
         });
         storage.append(&Entries::new(entries.collect()));
         storage.set_hard_state(HardState {
@@ -258,7 +268,7 @@ impl Process for Toy {
             SmallRng::seed_from_u64(setup.seed ^ setup.store << 32 ^ u64::from(setup.life));
         let mut machine = Plain::default();
         if bug == BUGS[5] && rng.random_bool(0.5) {
-            let first = stored.entries.iter().find_map(|(_, _, it)| serde_json::from_str(it).ok());
+            let first = stored.entries().find_map(|(_, _, it)| serde_json::from_str(&it).ok());
             first.map(|op| machine.run(&op));
         }
         let node = Node::new(Config::new(NodeId(setup.store)), storage, rng);

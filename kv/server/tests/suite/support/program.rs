@@ -35,7 +35,7 @@ fn command_of(program: &str, path: &Path) -> Command {
         .arg("--path")
         .arg(path)
         .env_remove("TINYKV_LOG")
-        .env("TINYKV_WAL_SEGMENT_SIZE", "2MiB")
+        .env("TINYKV_WAL_SEGMENT_SIZE", "1MiB")
         .stdin(Stdio::null())
         .stdout(Stdio::piped())
         .stderr(Stdio::piped());

@@ -83,6 +83,11 @@ impl Content {
 
     /// Makes everything durable, except writes lost by a failed sync.
     pub(super) fn sync(&mut self) {
+        // Sharing the pages of a new file is cheaper than copying its sectors.
+        if self.synced.len() == 0 && !self.sizes_lost && !self.dirty.values().any(|it| it.lost) {
+            *self = Content::durable(std::mem::take(&mut self.live));
+            return;
+        }
         if !self.sizes_lost {
             let smallest = self.sizes.iter().min().map_or(self.synced.len(), |len| *len);
             if smallest < self.synced.len() {

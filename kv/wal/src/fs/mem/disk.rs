@@ -20,6 +20,8 @@ const ROOT: Inode = 0;
 #[derive(Clone, Debug)]
 pub(super) struct Disk {
     inodes: BTreeMap<Inode, Arc<Node>>,
+    /// Those of them that are folders.
+    folders: Vec<Inode>,
     /// Files that have lost their last name. They stay while they are open, or a crash may bring a name back.
     unnamed: BTreeSet<Inode>,
     next: Inode,
@@ -91,7 +93,12 @@ impl Disk {
     /// Creates an empty disk.
     pub(super) fn new() -> Disk {
         let root = Arc::new(Node::Folder(Folder::default()));
-        Disk { inodes: BTreeMap::from([(ROOT, root)]), unnamed: BTreeSet::new(), next: ROOT + 1 }
+        Disk {
+            inodes: BTreeMap::from([(ROOT, root)]),
+            folders: vec![ROOT],
+            unnamed: BTreeSet::new(),
+            next: ROOT + 1,
+        }
     }
 
     /// The bytes of all files that have a name or one of these handles.
@@ -253,7 +260,8 @@ impl Disk {
 
     /// The disk after a crash. Only what can still be reached is asked about, in a fixed order.
     pub(super) fn crash(&self, choose: &mut dyn Choose) -> Disk {
-        let mut after = Disk { inodes: BTreeMap::new(), next: self.next, ..Disk::new() };
+        let mut after =
+            Disk { inodes: BTreeMap::new(), folders: Vec::new(), next: self.next, ..Disk::new() };
         let mut left = vec![ROOT];
         let mut seen = BTreeSet::from([ROOT]);
         while let Some(inode) = left.pop() {
@@ -270,7 +278,7 @@ impl Disk {
                     Node::Folder(Folder { live: names.clone(), synced: names, pending: Vec::new() })
                 }
             };
-            after.inodes.insert(inode, Arc::new(node));
+            after.insert(inode, node);
         }
         after
     }
@@ -289,16 +297,20 @@ impl Disk {
     }
 
     fn folders(&self) -> impl Iterator<Item = &Folder> {
-        self.inodes.values().filter_map(|node| match &**node {
-            Node::Folder(folder) => Some(folder),
-            Node::File(_) => None,
-        })
+        self.folders.iter().filter_map(|inode| self.folder(*inode).ok())
+    }
+
+    fn insert(&mut self, inode: Inode, node: Node) {
+        if matches!(node, Node::Folder(_)) {
+            self.folders.push(inode);
+        }
+        self.inodes.insert(inode, Arc::new(node));
     }
 
     fn add(&mut self, parent: Inode, name: OsString, node: Node) -> io::Result<Inode> {
         let inode = self.next;
         self.folder_mut(parent)?.change(Change::Link { name, inode });
-        self.inodes.insert(inode, Arc::new(node));
+        self.insert(inode, node);
         self.next += 1;
         Ok(inode)
     }
