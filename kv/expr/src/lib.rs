@@ -12,10 +12,12 @@
 //!  row        the stored form of rows
 //!  value      values and types as the users of `tinykv-sql` see them
 //!  datum      types, comparisons and conversions
+//!  awaited    ends long calls that nobody waits for
 //! ```
 //!
 //! Nothing here does IO. The crate is a part of the servers; programs use what `tinykv-sql` re-exports.
 
+mod awaited;
 mod error;
 #[expect(missing_docs, reason = "the names are those of SQL")]
 pub mod operator;
@@ -36,6 +38,7 @@ pub mod function;
 pub mod program;
 mod reducer;
 
+pub use awaited::{Awaited, Waiter};
 pub use error::{Cause, Error, Kind, Result};
 pub use evaluator::{Evaluator, connect};
 pub use expr::{Column, Expr, Nested, Slot};

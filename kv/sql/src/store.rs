@@ -91,14 +91,18 @@ impl Store {
         self.cluster.spawn(Box::pin(task));
     }
 
-    /// Runs a long computation on another thread, so that the session can be interrupted, and others go on.
+    /// Runs a long computation on another thread, so that the session can be interrupted, and others go on. Calls of
+    /// functions in it end with the wait.
     pub(crate) fn compute<T: Send + 'static>(
         &self,
         interrupt: &Interrupt,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T> {
-        let output = self.wait(interrupt, self.runtime.spawn_blocking(work))?;
-        output.map_err(|failure| error!(Internal, "A computation has failed: {failure}"))
+        let waiter = expr::Waiter::default();
+        let awaited = waiter.awaited();
+        let output = self.wait(interrupt, self.runtime.spawn_blocking(|| awaited.run(work)))?;
+        let output = output.map_err(|it| error!(Internal, "A computation has failed: {it}"))?;
+        Ok(output.expect("the waiter is alive"))
     }
 
     pub(crate) fn timestamp(&self) -> Result<Timestamp> {

@@ -5,6 +5,7 @@
 use super::Class::{Strict, Total};
 use super::text::check_size;
 use super::{EXACT_TEXT, Function, INT, MANY, Returns, ok};
+use crate::awaited::is_abandoned;
 use crate::datum::json::{Json, Key, Position, Step, follow, path, pattern, search};
 use crate::datum::{Type, Value};
 use crate::error::{Result, bail};
@@ -177,6 +178,7 @@ fn at_path(
 
 fn contains(whole: &Json, part: &Json) -> bool {
     match (whole, part) {
+        (Json::Array(_), _) if is_abandoned() => false,
         (Json::Array(items), Json::Array(parts)) => parts.iter().all(|part| match part {
             Json::Array(_) => items.iter().any(|item| contains(item, part)),
             _ => contains(whole, part),
@@ -196,7 +198,7 @@ fn change(a: &[Value], edit: fn(&mut Json, &[Step], Json)) -> Result<Value> {
         return ok(Value::Null);
     }
     let (mut json, mut result) = (Json::read(&a[0])?, Value::Null);
-    for [text, value] in edits {
+    for [text, value] in edits.iter().take_while(|_| !is_abandoned()) {
         edit(&mut json, &path(&text.to_text())?, Json::of(value)?);
         // Each step is checked, so that the tree stays within the limits of size and depth.
         result = value_of(&json)?;
@@ -245,7 +247,7 @@ fn append(json: &mut Json, new: Json) {
 
 fn remove(a: &[Value]) -> Result<Value> {
     let mut json = Json::read(&a[0])?;
-    for text in a[1..].iter().map(Value::to_text) {
+    for text in a[1..].iter().take_while(|_| !is_abandoned()).map(Value::to_text) {
         let mut steps = path(&text)?;
         // The first element of a value that is no array is that value.
         while let [parent @ .., Step::Index(at)] = &steps[..]

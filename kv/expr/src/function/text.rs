@@ -13,6 +13,7 @@ use sha2::{Digest, Sha224, Sha256, Sha384, Sha512};
 use super::Class::{Characters, Strict, Total, Volatile};
 use super::bitwise::bits;
 use super::{BYTES, Function, INT, IS_NULL, MANY, STRING, TEXT, UNSIGNED, ok};
+use crate::awaited::is_abandoned;
 use crate::datum::charset::from_latin1;
 use crate::datum::{Charset, Collation, PACKET_BYTES_MAX, Type, Value};
 use crate::error::{Result, bail};
@@ -57,12 +58,13 @@ pub(super) static ALL: &[Function] = &[
         ok(collation(a).compare(&a[0].to_text(), &a[1].to_text()) as i32)
     }),
     Characters.of("find_in_set", 2..=2, INT, |a| {
-        let (word, set, collation) = (a[0].to_text(), a[1].to_text(), collation(a));
+        let (word, set, collation) = (format!("{},", a[0].to_text()), a[1].to_text(), collation(a));
         // Trailing spaces count here in every collation.
-        let is_word = |it: &str| collation.compare(&format!("{it},"), &format!("{word},")).is_eq();
+        let is_word = |it: &str| collation.compare(&format!("{it},"), &word).is_eq();
         // MySQL does not search a set that has fewer bytes than the word.
         ok(set
             .split(',')
+            .take_while(|_| !is_abandoned())
             .position(is_word)
             .filter(|_| a[1].encoded().len() >= a[0].encoded().len().max(1))
             .map_or(0, |at| at + 1))
@@ -368,7 +370,7 @@ fn locate(needle: &Value, haystack: &Value, start: usize) -> Option<usize> {
             collation.compare(it, &needle).is_eq() && spaces(it) == spaces(&needle)
         })
     };
-    Some(start + offsets.position(is_match)?)
+    Some(start + offsets.take_while(|_| !is_abandoned()).position(is_match)?)
 }
 
 /// Matches a pattern of `LIKE`. After a mismatch only the last `%` is extended, so the time is not exponential.
@@ -390,7 +392,8 @@ pub(super) fn like(text: &str, pattern: &str, escape: Option<char>, collation: C
             wanted => is_same(text.next(), wanted),
         };
         if !is_match {
-            let Some(resume) = resume.as_mut().filter(|it| !it.0.as_str().is_empty()) else {
+            let resume = resume.as_mut().filter(|it| !it.0.as_str().is_empty());
+            let Some(resume) = resume.filter(|_| !is_abandoned()) else {
                 return false;
             };
             resume.0.next();

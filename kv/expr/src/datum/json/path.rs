@@ -1,6 +1,7 @@
 //! Paths that name parts of a JSON document.
 
 use super::{Json, Key};
+use crate::awaited::is_abandoned;
 use crate::error::{Result, bail, error};
 
 /// A step of a path: into an array or into an object.
@@ -131,6 +132,9 @@ pub fn pattern(text: &str) -> Result<Vec<Step>> {
 /// Returns the parts that match a pattern, each once.
 pub fn search<'a>(json: &'a Json, pattern: &[Step]) -> Vec<&'a Json> {
     pattern.iter().fold(vec![json], |parts, step| {
+        if is_abandoned() {
+            return Vec::new();
+        }
         let (mut found, mut seen) = (Vec::new(), std::collections::BTreeSet::new());
         parts.into_iter().for_each(|it| step.take(it, &mut found));
         found.retain(|it| seen.insert(std::ptr::from_ref(*it)));

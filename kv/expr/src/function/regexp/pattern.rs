@@ -8,6 +8,7 @@ use std::rc::Rc;
 use regex::{Regex, RegexBuilder};
 
 use super::dialect::{LINE_END, Subject, translate};
+use crate::awaited::is_abandoned;
 use crate::error::{Result, error};
 
 /// The number of patterns that a thread keeps, since a statement applies the same ones to each row.
@@ -107,7 +108,7 @@ impl Pattern {
     ) -> impl Iterator<Item = (Range<usize>, Groups)> {
         let mut next = Some(start);
         std::iter::from_fn(move || {
-            let groups = self.groups_at(text, next?)?;
+            let groups = self.groups_at(text, next.filter(|_| !is_abandoned())?)?;
             let whole = groups[0].clone()?;
             next = match whole.is_empty() {
                 true => text[whole.end..].chars().next().map(|it| whole.end + it.len_utf8()),
