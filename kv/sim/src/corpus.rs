@@ -28,7 +28,7 @@ impl Kept {
     /// Runs the seed's scenario on real stores.
     #[must_use]
     pub fn run(&self) -> Report {
-        crate::run::<Store>(&Scenario::draw::<Store>(self.seed), false)
+        Store::simulate(&Scenario::draw::<Store>(self.seed))
     }
 }
 

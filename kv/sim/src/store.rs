@@ -125,6 +125,12 @@ struct Open {
 }
 
 impl Store {
+    /// [Runs](crate::run) a scenario on stores. It is not generic, so unoptimised tests get the code of this crate.
+    #[must_use]
+    pub fn simulate(scenario: &Scenario) -> crate::outcome::Report {
+        crate::run::<Store>(scenario, false)
+    }
+
     fn open(setup: &Setup<'_>, fs: ErrFs) -> Result<Store, Box<dyn std::error::Error>> {
         let features = setup.features;
         let (disk, node, notes) = Disk::open(setup, fs)?;

@@ -1,6 +1,5 @@
 //! Worlds whose clients use the collections of Redis, in chunks and in drafts.
 
-use tinykv_sim::run;
 use tinykv_sim::scenario::Scenario;
 use tinykv_sim::store::Store;
 
@@ -11,7 +10,7 @@ fn collections_are_serializable_through_faults_splits_and_moves() {
     let mut committed = 0;
     for scenario in scenarios.filter(|it| has(it, "collections") && has(it, "region_keys")).take(6)
     {
-        let report = run::<Store>(&scenario, false);
+        let report = Store::simulate(&scenario);
         assert_eq!(report.failure, None, "cargo run -p tinykv-sim -- --seed {}", scenario.seed);
         committed += report.stats.transactions;
     }

@@ -54,6 +54,6 @@ fn seeds_of_rare_stalls_end() {
     for seed in [5_900_684, 5_901_522] {
         let mut scenario = Scenario::draw::<Store>(seed);
         scenario.features.retain(|name, _| !["lsm", "bulk_jobs"].contains(&&name[..]));
-        assert_eq!(run::<Store>(&scenario, false).failure, None, "{seed}");
+        assert_eq!(Store::simulate(&scenario).failure, None, "{seed}");
     }
 }

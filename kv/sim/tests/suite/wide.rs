@@ -1,6 +1,5 @@
 //! Worlds with more stores than replicas, and commands on keys of several regions.
 
-use tinykv_sim::run;
 use tinykv_sim::scenario::Scenario;
 use tinykv_sim::store::Store;
 
@@ -9,7 +8,7 @@ fn passes(seeds: &[u64]) {
         let scenario = Scenario::draw::<Store>(*seed);
         assert!(scenario.stores > 3, "seed {seed} has a store without some region");
         assert_eq!(
-            run::<Store>(&scenario, false).failure,
+            Store::simulate(&scenario).failure,
             None,
             "cargo run -p tinykv-sim -- --seed {seed}"
         );

@@ -12,7 +12,6 @@ use sim::network::Conditions;
 use sim::outcome::{Failure, Stats};
 use sim::queue::{MILLI, Micros, SECOND};
 use sim::random::stream;
-use sim::run;
 use sim::scenario::{Clients, Scenario};
 use sim::store::Store;
 pub use testkit::seeds;
@@ -73,7 +72,7 @@ impl Stage {
         let (mut marks, mut stats) = (BTreeSet::new(), Stats::default());
         for seed in seeds.clone() {
             let scenario = self.scenario(seed);
-            let report = run::<Store>(&scenario, false);
+            let report = Store::simulate(&scenario);
             if let Some(failure) = report.failure {
                 panic!("replay with SEED={seed}: {}", write_bundle(&scenario, &failure));
             }
