@@ -5,10 +5,10 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
+use tinykv_sim::corpus;
 use tinykv_sim::marks::{PRODUCT, WORLD};
 use tinykv_sim::scenario::Scenario;
 use tinykv_sim::store::Store;
-use tinykv_sim::{corpus, run};
 
 /// Adds the names of the marks in the sources of a folder.
 fn marks_in(folder: &Path, marks: &mut BTreeSet<String>) {
