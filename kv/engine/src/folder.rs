@@ -85,11 +85,20 @@ impl Folder {
     /// The first half of [`Folder::replace`]: writes the file durably under another name, which is
     /// returned. If that fails, nothing was replaced.
     pub(crate) fn stage(&self, path: &Path, bytes: &[u8]) -> Result<PathBuf> {
+        self.stage_with(path, |file| file.write_all_at(bytes, 0))
+    }
+
+    /// The same for a file that `fill` writes.
+    pub(crate) fn stage_with(
+        &self,
+        path: &Path,
+        fill: impl FnOnce(&dyn File) -> io::Result<()>,
+    ) -> Result<PathBuf> {
         let mut name = path.as_os_str().to_owned();
         name.push(".tmp");
         let temporary = PathBuf::from(name);
         let file = self.create(&temporary)?;
-        let written = file.write_all_at(bytes, 0).and_then(|()| file.sync_data());
+        let written = fill(&*file).and_then(|()| file.sync_data());
         if let Err(error) = written {
             // Nothing refers to the file; if it stays, the next start removes it.
             let _ = self.fs.remove(&temporary);

@@ -220,6 +220,28 @@ fn push_record(out: &mut Vec<u8>, kind: Kind, cf: Cf, key: &[u8], value: &[&[u8]
     out[start..start + 4].copy_from_slice(&crc.to_le_bytes());
 }
 
+/// The CRC of the CRCs of a frame's records. It gathers them, since a call for each would cost more than its four bytes do.
+#[derive(Default)]
+struct BodyCrc {
+    so_far: u32,
+    gathered: [[u8; 4]; 32],
+    count: usize,
+}
+
+impl BodyCrc {
+    fn add(&mut self, crc: u32) {
+        self.gathered[self.count] = crc.to_le_bytes();
+        self.count += 1;
+        if self.count == self.gathered.len() {
+            (self.so_far, self.count) = (self.value(), 0);
+        }
+    }
+
+    fn value(&self) -> u32 {
+        crc32c::crc32c_append(self.so_far, self.gathered[..self.count].as_flattened())
+    }
+}
+
 /// The frame fields known only at write time.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Seal {
@@ -250,19 +272,14 @@ impl Seal {
         offsets: impl Iterator<Item = u32>,
     ) {
         let mask = self.salt.mask(self.seq);
-        // One call for each CRC would cost more than checksumming its four bytes.
-        let (mut body_crc, mut crcs, mut count) = (0, [[0; 4]; 32], 0);
+        let mut body_crc = BodyCrc::default();
         for at in offsets {
             let crc = &mut frame[at as usize..at as usize + 4];
             let masked = u32_at(crc, 0) ^ mask;
             crc.copy_from_slice(&masked.to_le_bytes());
-            crcs[count] = masked.to_le_bytes();
-            count = (count + 1) % crcs.len();
-            if count == 0 {
-                body_crc = crc32c::crc32c_append(body_crc, crcs.as_flattened());
-            }
+            body_crc.add(masked);
         }
-        self.head(frame, body_len, crc32c::crc32c_append(body_crc, crcs[..count].as_flattened()));
+        self.head(frame, body_len, body_crc.value());
     }
 
     /// A frame without records; `seq` is that of the last batch.
@@ -324,15 +341,15 @@ impl Head {
         salt: Salt,
     ) -> std::result::Result<Vec<Record<'a>>, &'static str> {
         let mut records = Vec::new();
-        let mut body_crc = 0;
+        let mut body_crc = BodyCrc::default();
         let mut at = 0;
         while at < body.len() {
             let record = Record::parse(&body[at..], salt, self.seq)?;
-            body_crc = crc32c::crc32c_append(body_crc, &body[at..at + 4]);
+            body_crc.add(u32_at(body, at));
             records.push(Record { offset: (FRAME_HEAD + at) as u32, ..record });
             at += record.len() as usize;
         }
-        if body_crc != self.body_crc {
+        if body_crc.value() != self.body_crc {
             return Err("the CRC of the frame's records is wrong");
         }
         Ok(records)

@@ -23,10 +23,11 @@
 //! A hint is a copy: a missing or damaged one costs time, nothing else. It is trusted if its CRC is right and the
 //! segment ends with the very frame that it names.
 
+use std::io;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use wal::OpenMode;
+use wal::{File, OpenMode};
 
 use super::frame::{ALIGNMENT, FRAME_HEAD, Head, Kind, RECORD_HEAD, Record};
 use super::location::Location;
@@ -40,6 +41,9 @@ use crate::index::Index;
 const MAGIC: [u8; 8] = *b"tkvhint\n";
 const VERSION: u32 = 1;
 const HEAD: usize = 40;
+
+/// Number of items that are written at once. A whole hint of small records is nearly as large as its segment.
+const PIECE_ITEMS: usize = 4096;
 
 /// The bytes of the seal at the end of a segment.
 fn read_seal(segment: &Segment, end: u64) -> Option<[u8; FRAME_HEAD]> {
@@ -56,7 +60,7 @@ pub(super) fn write(folder: &Folder, segment: &Segment, run: &Run) -> Result<()>
     let Some(seal) = read_seal(segment, end) else {
         return Err(segment.corrupt(end, "the segment has lost its last frame"));
     };
-    let mut bytes = Vec::with_capacity(HEAD + run.hint_len() + 4);
+    let mut bytes = Vec::new();
     bytes.extend_from_slice(&MAGIC);
     bytes.extend_from_slice(&VERSION.to_le_bytes());
     bytes.extend_from_slice(&seal[..4]);
@@ -64,12 +68,26 @@ pub(super) fn write(folder: &Folder, segment: &Segment, run: &Run) -> Result<()>
     bytes.extend_from_slice(&segment.last_seq.load(Ordering::Relaxed).to_le_bytes());
     bytes.extend_from_slice(&((run.items.len() + run.ranges.len()) as u32).to_le_bytes());
     bytes.extend_from_slice(&[0; 4]);
-    run.encode(&mut bytes);
-    let crc = crc32c::crc32c(&bytes);
-    bytes.extend_from_slice(&crc.to_le_bytes());
-    folder.replace(&path, &bytes)?;
+    let staged = folder.stage_with(&path, |file| fill(file, bytes, run))?;
+    folder.promote(&staged, &path)?;
     segment.hinted.store(true, Ordering::Relaxed);
     Ok(())
+}
+
+/// Writes the head that is in `bytes`, the items and the CRC.
+fn fill(file: &dyn File, mut bytes: Vec<u8>, run: &Run) -> io::Result<()> {
+    let (mut offset, mut crc) = (0, 0);
+    let mut pieces = run.items.chunks_exact(PIECE_ITEMS);
+    for items in &mut pieces {
+        run.encode_items(items, &mut bytes);
+        file.write_all_at(&bytes, offset)?;
+        (offset, crc) = (offset + bytes.len() as u64, crc32c::crc32c_append(crc, &bytes));
+        bytes.clear();
+    }
+    run.encode_items(pieces.remainder(), &mut bytes);
+    run.encode_ranges(&mut bytes);
+    bytes.extend_from_slice(&crc32c::crc32c_append(crc, &bytes).to_le_bytes());
+    file.write_all_at(&bytes, offset)
 }
 
 /// Reads the hint of a segment; `None` if it is missing or invalid.

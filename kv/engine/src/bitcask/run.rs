@@ -126,22 +126,16 @@ impl Run {
         self.items = sort::sorted(items, |item| self.key(item));
     }
 
-    /// The size of all items in a hint file, in bytes.
-    pub(super) fn hint_len(&self) -> usize {
-        let items = self.items.iter().map(|item| ITEM_HEAD + usize::from(item.key_len));
-        let ranges = self.ranges.iter().map(|removed| {
-            let (key, value) = removed.record();
-            ITEM_HEAD + key.len() + value.len()
-        });
-        items.sum::<usize>() + ranges.sum::<usize>()
-    }
-
-    /// Appends all items as a hint file has them.
-    pub(super) fn encode(&self, out: &mut Vec<u8>) {
-        for item in &self.items {
+    /// Appends some of its items as a hint file has them.
+    pub(super) fn encode_items(&self, items: &[Item], out: &mut Vec<u8>) {
+        for item in items {
             item.encode(out);
             out.extend_from_slice(self.key(item));
         }
+    }
+
+    /// Appends the removed ranges as a hint file has them.
+    pub(super) fn encode_ranges(&self, out: &mut Vec<u8>) {
         for removed in &self.ranges {
             let (key, value) = removed.record();
             let item = Item {

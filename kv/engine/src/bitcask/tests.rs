@@ -303,6 +303,25 @@ fn writes_during_a_merge_win() {
 }
 
 #[test]
+fn a_hint_of_several_pieces_is_used() {
+    for keys in [4095, 4096, 9000] {
+        let (fs, options) = (MemFs::new(), Options { segment_bytes: 1 << 20, ..options() });
+        let start = || open(Arc::new(fs.clone()), "data", options.clone()).unwrap();
+        let (engine, mut batch) = (start(), Batch::new());
+        batch.delete_range(Cf::Default, Range::new("a", "b"));
+        (0..keys).for_each(|key| _ = batch.put(Cf::Default, format!("key{key}"), "value"));
+        engine.write(batch, Durability::Always).unwrap();
+        engine.shared.roll(&mut engine.shared.log.lock()).unwrap();
+        while engine.merge_step().unwrap() {}
+        drop(engine);
+        let engine = start();
+        assert_eq!(engine.stats().cfs[0].keys, keys);
+        let segments = engine.shared.segments.load();
+        assert!(segments.iter().next().unwrap().hinted.load(Ordering::Relaxed), "{keys} keys");
+    }
+}
+
+#[test]
 fn a_hint_is_used_and_a_bad_one_is_not() {
     let fs = MemFs::new();
     let engine = start(&fs).unwrap();

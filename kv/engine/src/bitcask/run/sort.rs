@@ -37,7 +37,8 @@ pub(super) fn sorted<'a>(items: Vec<Item>, key: impl Fn(&Item) -> &'a [u8]) -> V
             }
         }
     }
-    all.iter().map(|(_, item)| *item).collect()
+    // This reuses the memory of `all`.
+    all.into_iter().map(|(_, item)| item).collect()
 }
 
 /// Sorts items by their numbers, and returns the groups of two or more that have the same.
