@@ -61,11 +61,11 @@ pub(crate) fn versions_range(user_key: &[u8], newest: Timestamp) -> Range {
 
 /// Returns the range of a key's versions at or after `oldest`.
 pub(crate) fn versions_since(user_key: &[u8], oldest: Timestamp) -> Range {
-    let mut range = versions_range(user_key, ReadPoint::LATEST);
-    if let Some(before) = oldest.0.checked_sub(1) {
-        range.end = Some(version_key(user_key, Timestamp(before)));
+    let version = |ts| version_key(user_key, ts);
+    match oldest.0.checked_sub(1) {
+        Some(before) => Range::new(version(ReadPoint::LATEST), version(Timestamp(before))),
+        None => versions_range(user_key, ReadPoint::LATEST),
     }
-    range
 }
 
 /// Returns the range of all that belongs to the user's keys from `start` to before `end`.

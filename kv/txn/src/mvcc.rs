@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use engine::{Batch, Cf, Direction, Next, Range, View, Visitor, Walk};
-use proto::txn::keys::encode_key;
+use proto::txn::keys::{encode_key, lookup_key};
 use proto::txn::{ReadPoint, RecordKind, Timestamp};
 
 use crate::keys::{invalid, split_version, version_key, versions_range, versions_since};
@@ -24,21 +24,21 @@ impl<'a> Reader<'a> {
 
     /// Returns the lock of a key, whichever transaction holds it.
     ///
-    /// It is in `Cf::Lock` under `encode_key`, without a timestamp. Bytes that `Lock::decode`
-    /// rejects are an `invalid` error.
+    /// It is in `Cf::Lock` under `encode_key`, without a timestamp; `lookup_key` gives the same bytes
+    /// without an allocation. Bytes that `Lock::decode` rejects are an `invalid` error.
     ///
     /// # Errors
     /// If the engine cannot be read, or its data is not valid; so do all methods here.
     pub fn lock(&self, key: &[u8]) -> engine::Result<Option<Lock>> {
         // stage 4a
-        let Some(bytes) = self.view.get(Cf::Lock, &encode_key(key))? else { return Ok(None) };
+        let Some(bytes) = self.view.get(Cf::Lock, &lookup_key(key, &[]))? else { return Ok(None) };
         Lock::decode(&bytes).map(Some).ok_or_else(|| invalid("a lock"))
     }
 
     /// Returns the lock of a key if it has one that can be read without waiting for a disk.
     #[must_use]
     pub fn cached_lock(&self, key: &[u8]) -> Option<Lock> {
-        match self.view.get_nowait(Cf::Lock, &encode_key(key)) {
+        match self.view.get_nowait(Cf::Lock, &lookup_key(key, &[])) {
             Ok(engine::Lookup::Ready(Some(bytes))) => Lock::decode(&bytes),
             _ => None,
         }

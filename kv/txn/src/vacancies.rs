@@ -7,6 +7,7 @@
 //! are, the cursor of that seek steps from one to the next.
 
 mod cursor;
+mod ranges;
 
 use std::fmt;
 use std::sync::Arc;
@@ -20,6 +21,7 @@ use self_cell::self_cell;
 
 use crate::keys::after_versions;
 use cursor::Cursor;
+use ranges::Vacant;
 
 /// Number of keys from which a step gets such a view.
 const KEYS_MIN: usize = 16;
@@ -54,8 +56,7 @@ struct Family<'a> {
     cf: Cf,
     /// The engine's key after the last one of the step.
     end: Bytes,
-    /// Ranges without a key, sorted by their start.
-    vacant: Vec<std::ops::Range<Bytes>>,
+    vacant: Vacant,
     cursor: Option<Cursor<'a>>,
     credit: u32,
     misses: u32,
@@ -98,7 +99,15 @@ impl Vacancies {
 
 impl<'a> Family<'a> {
     fn new(view: &'a dyn View, cf: Cf, end: Bytes) -> Family<'a> {
-        Family { view, cf, end, vacant: Vec::new(), cursor: None, credit: CREDIT_MAX, misses: 0 }
+        Family {
+            view,
+            cf,
+            end,
+            vacant: Vacant::default(),
+            cursor: None,
+            credit: CREDIT_MAX,
+            misses: 0,
+        }
     }
 
     /// Returns the value or the absence of a key, if it can tell.
@@ -116,13 +125,10 @@ impl<'a> Family<'a> {
 
     /// Returns a key before which nothing is stored from `start` on; `None` if that takes a seek that it cannot afford.
     fn bound(&mut self, start: &[u8], seek_cost: u32) -> Result<Option<&[u8]>> {
-        let after = match self.vacant.last() {
-            Some(last) if last.start <= start => self.vacant.len(),
-            _ => self.vacant.partition_point(|it| it.start <= start),
+        let after = match self.vacant.search(start) {
+            Ok(at) => return Ok(Some(self.vacant.end(at))),
+            Err(after) => after,
         };
-        if self.vacant[..after].last().is_some_and(|it| it.end >= start) {
-            return Ok(Some(&self.vacant[after - 1].end));
-        }
         if self.end <= start {
             return Ok(None);
         }
@@ -133,7 +139,6 @@ impl<'a> Family<'a> {
             self.cursor = None;
             return Ok(None);
         }
-        let start = Bytes::copy_from_slice(start);
         let cursor = match &mut self.cursor {
             Some(cursor) if is_reached => {
                 self.misses = 0;
@@ -143,11 +148,11 @@ impl<'a> Family<'a> {
                 // Without an old cursor, the keys may have become neighbours unnoticed.
                 self.misses = if old.is_some() { self.misses + 1 } else { 0 };
                 self.credit -= seek_cost;
-                old.insert(Cursor::seek(self.view, self.cf, &start, &self.end)?)
+                old.insert(Cursor::seek(self.view, self.cf, start, &self.end)?)
             }
         };
-        self.vacant.insert(after, start..cursor.key.clone());
-        Ok(Some(&self.vacant[after].end))
+        self.vacant.insert(after, start..&cursor.key[..]);
+        Ok(Some(self.vacant.end(after)))
     }
 }
 

@@ -6,7 +6,10 @@
 //! `encode_key(b)` belongs to a user's key from `a` to before `b`. Bounds of regions are encoded keys
 //! without a timestamp; [`split_key`] cuts it off.
 
+use std::ops::Deref;
+
 use bytes::{BufMut, Bytes, BytesMut};
+use smallvec::SmallVec;
 
 use crate::peer::Region;
 
@@ -40,19 +43,34 @@ pub fn encode_key(user_key: &[u8]) -> Bytes {
 /// second allocation.
 #[must_use]
 pub fn encode_key_with(user_key: &[u8], suffix: &[u8]) -> Vec<u8> {
+    let groups = user_key.len() / GROUP_BYTES + 1;
+    let mut key = Vec::with_capacity(1 + groups * (GROUP_BYTES + 1) + suffix.len());
+    write_key(user_key, suffix, |part| key.extend_from_slice(part));
+    key
+}
+
+/// Returns the same bytes as [`encode_key_with`], but keeps a short key on the stack.
+#[inline]
+#[must_use]
+pub fn lookup_key(user_key: &[u8], suffix: &[u8]) -> impl Deref<Target = [u8]> + use<> {
+    let mut key = SmallVec::<[u8; 128]>::new();
+    write_key(user_key, suffix, |part| key.extend_from_slice(part));
+    key
+}
+
+#[inline]
+fn write_key(user_key: &[u8], suffix: &[u8], mut write: impl FnMut(&[u8])) {
     let (full, last) = user_key.as_chunks::<GROUP_BYTES>();
-    let mut key = Vec::with_capacity(1 + (full.len() + 1) * (GROUP_BYTES + 1) + suffix.len());
-    key.push(TXN);
+    write(&[TXN]);
     for group in full {
-        key.extend_from_slice(group);
-        key.push(MORE);
+        write(group);
+        write(&[MORE]);
     }
     let mut group = [0; GROUP_BYTES + 1];
     group[..last.len()].copy_from_slice(last);
     group[GROUP_BYTES] = MORE - (GROUP_BYTES - last.len()) as u8;
-    key.extend_from_slice(&group);
-    key.extend_from_slice(suffix);
-    key
+    write(&group);
+    write(suffix);
 }
 
 /// Decodes an engine's key to the user's key and what follows it; `None` if it is not valid.
@@ -135,6 +153,7 @@ mod tests {
         ) {
             let with_timestamp = [&encode_key(&one)[..], &behind].concat();
             prop_assert_eq!(decode_key(&with_timestamp), Some((one.clone().into(), &behind[..])));
+            prop_assert_eq!(&*lookup_key(&one, &behind), with_timestamp.as_slice());
             prop_assert_eq!(split_key(&with_timestamp.clone().into()), encode_key(&one));
             prop_assert_eq!(one.cmp(&other), encode_key(&one).cmp(&encode_key(&other)));
             // No other key is between a key and its versions.

@@ -17,6 +17,7 @@ mod hot;
 mod issued;
 mod kept_views;
 mod large;
+mod large_steps;
 mod leaderless;
 mod links;
 mod lock_queue;

@@ -32,19 +32,20 @@ pub(super) fn commit_keys<'a>(
 /// transaction's lock.
 pub(super) fn commit(txn: &mut MvccTxn<'_>, key: &Bytes, commit_ts: Timestamp) -> Result<()> {
     // stage 4b
-    let (start_ts, key) = (txn.start_ts, key.clone());
-    let Some(lock) = txn.reader.lock(&key)?.filter(|lock| lock.start_ts == start_ts) else {
-        return match txn.reader.record_of(&key, start_ts)? {
+    let start_ts = txn.start_ts;
+    let Some(lock) = txn.reader.lock(key)?.filter(|lock| lock.start_ts == start_ts) else {
+        return match txn.reader.record_of(key, start_ts)? {
             Some((_, record)) if record.kind != RecordKind::Rollback => Ok(()),
-            _ => Err(KeyError::LockNotFound { key, start_ts }.into()),
+            _ => Err(KeyError::LockNotFound { key: key.clone(), start_ts }.into()),
         };
     };
     let min_commit_ts = lock.min_commit_ts;
     if commit_ts < min_commit_ts {
+        let key = key.clone();
         return Err(KeyError::CommitTsExpired { key, start_ts, commit_ts, min_commit_ts }.into());
     }
-    put_commit(txn, &key, lock, commit_ts)?;
-    txn.delete_lock(&key);
+    put_commit(txn, key, lock, commit_ts)?;
+    txn.delete_lock(key);
     Ok(())
 }
 

@@ -29,10 +29,10 @@ impl<'a> Cursor<'a> {
     pub(super) fn seek(
         view: &'a dyn View,
         cf: Cf,
-        start: &Bytes,
+        start: &[u8],
         end: &Bytes,
     ) -> Result<Cursor<'a>> {
-        let range = || Range::new(start.clone(), end.clone());
+        let range = || Range::new(Bytes::copy_from_slice(start), end.clone());
         // A step needs the locks that it finds, but rarely the records.
         let keys = (cf != Cf::Lock).then(|| view.indexed_sizes(cf, range(), Direction::Forward));
         let rest = match keys.flatten() {
