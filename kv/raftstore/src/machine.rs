@@ -75,6 +75,11 @@ pub trait StateMachine: Debug + Send + 'static {
         commands: Vec<Timed<Self::Local>>,
     ) -> engine::Result<Executed<Self::Response, Self::Local>>;
 
+    /// Whether the writes of a key are reported in [`Applied::key_hashes`](crate::Applied::key_hashes).
+    fn reports(_key: &[u8]) -> bool {
+        true
+    }
+
     /// Returns a machine that executes commands of some regions while other forks execute those of others. `None`, the
     /// default, keeps all regions on one thread.
     fn fork(&self) -> Option<Self>

@@ -187,18 +187,19 @@ impl<R> Applied<R> {
         self.written
     }
 
-    /// Returns the [`key_hash`] of each key that the entries have set or removed, other than by a range.
+    /// Returns the [`key_hash`] of each key that the entries have set or removed other than by a range, if the machine
+    /// [reports](StateMachine::reports) it.
     #[must_use]
     pub fn key_hashes(&self) -> &[u32] {
         &self.key_hashes
     }
 
-    /// Takes note of the writes of a batch to some column families.
-    pub(crate) fn add_writes(&mut self, batch: &Batch, families: &[Cf]) {
-        self.written += Written::of(batch, families);
+    /// Takes note of the writes of a batch to the column families of a machine.
+    pub(crate) fn add_writes<M: StateMachine>(&mut self, batch: &Batch) {
+        self.written += Written::of(batch, M::FAMILIES);
         self.key_hashes.extend(batch.writes().iter().filter_map(|write| match write {
-            Write::Put { cf, key, .. } | Write::Delete { cf, key } if families.contains(cf) => {
-                Some(key_hash(key))
+            Write::Put { cf, key, .. } | Write::Delete { cf, key } if M::FAMILIES.contains(cf) => {
+                M::reports(key).then(|| key_hash(key))
             }
             _ => None,
         }));

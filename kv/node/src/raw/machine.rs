@@ -112,6 +112,11 @@ impl StateMachine for RawMachine {
         Ok(Executed { batch: writer.overlay.batch, responses, rest, horizon })
     }
 
+    /// Only raw keys are looked at. The keys of a large transaction would displace them.
+    fn reports(key: &[u8]) -> bool {
+        is_raw(key)
+    }
+
     fn fork(&self) -> Option<RawMachine> {
         Some(RawMachine { receipts: self.receipts.clone(), ..*self })
     }

@@ -80,7 +80,7 @@ impl<L> CommandRun<L> {
 impl<M: StateMachine> Applier<M> {
     /// Appends the writes of commands to the group's batch, and counts them.
     fn add_batch(&mut self, batch: engine::Batch, done: &mut Applied<M::Response>) {
-        done.add_writes(&batch, M::FAMILIES);
+        done.add_writes::<M>(&batch);
         self.group.bytes += batch.bytes();
         self.group.batch.append(batch);
     }

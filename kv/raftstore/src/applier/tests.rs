@@ -42,6 +42,10 @@ impl StateMachine for Keys {
         Ok(Executed { batch, responses, rest, horizon })
     }
 
+    fn reports(key: &[u8]) -> bool {
+        key != b"quiet"
+    }
+
     fn fork(&self) -> Option<Keys> {
         Some(Keys)
     }
@@ -103,6 +107,15 @@ fn what_was_checked_against_an_older_range_is_not_carried_out() {
     assert_eq!(outcomes[1], Ok(10));
     let has = |key: &[u8]| engine.get(Cf::Default, key).expect("it is in memory").is_some();
     assert!(!has(b"old") && has(b"new"));
+}
+
+#[test]
+fn only_the_keys_that_the_machine_reports_have_hashes() {
+    let mut applier = applier(&(Arc::new(Memory::new()) as Arc<dyn Engine>));
+    let tasks = vec![create(), apply(1, 4, 10, "quiet"), apply(2, 4, 10, "loud")];
+    let done = applier.run(tasks).expect("it runs");
+    let [Done::Applied(applied)] = &done[..] else { panic!("{done:?}") };
+    assert_eq!(applied.key_hashes(), [crate::key_hash(b"loud")]);
 }
 
 /// Returns the addition of a learner, meant for a region with `conf_ver`.

@@ -1,10 +1,9 @@
-//! The keys that this store has written lately: [`RecentWrites`].
+//! The raw keys that this store has written lately: [`RecentWrites`].
 //!
 //! It proves that a key is unwritten since an earlier moment, which equal values cannot: the key may have been changed and
 //! changed back. It knows hashes only, and forgets, so it may fail to prove what is true.
 
-use std::collections::HashMap;
-
+use foldhash::HashMap;
 use proto::peer::{RegionId, StoreId};
 use raftstore::{Done, key_hash};
 
@@ -31,7 +30,7 @@ pub(super) struct RecentWrites {
 impl RecentWrites {
     /// Begins at a moment that the store's other lives do not reach.
     pub(super) fn new(store: StoreId, life: u32) -> RecentWrites {
-        let (now, newer, older) = (u64::from(life) << 32, HashMap::new(), HashMap::new());
+        let (now, newer, older) = (u64::from(life) << 32, HashMap::default(), HashMap::default());
         RecentWrites { store, now, known_since: now, newer, older, older_until: now }
     }
 
