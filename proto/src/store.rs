@@ -217,6 +217,22 @@ pub fn response_bytes(response: &Response) -> usize {
     }
 }
 
+/// Encodes responses as an outcome that goes to another store has them.
+///
+/// The decoder of responses is large, and this pair of functions keeps other crates from compiling their own.
+#[must_use]
+pub fn encode_responses(responses: &[Response]) -> Vec<u8> {
+    let mut out = BytesMut::new();
+    put_serialized(&responses, &mut out);
+    out.into()
+}
+
+/// Decodes the result of [`encode_responses`]; `None` if it is not valid.
+#[must_use]
+pub fn decode_responses(bytes: &[u8]) -> Option<Vec<Response>> {
+    read_whole(bytes).ok()
+}
+
 /// Appends a value as MessagePack without field names.
 pub(crate) fn put_serialized(value: &impl Serialize, out: &mut BytesMut) {
     let mut serializer = rmp_serde::Serializer::new(out.writer());

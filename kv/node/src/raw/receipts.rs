@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use proto::outcome::{Response, Time};
-use proto::store::response_bytes;
+use proto::store::{decode_responses, encode_responses, response_bytes};
 
 use super::hold::HoldId;
 use super::ticket::{NoReceipt, Ticket};
@@ -39,7 +39,7 @@ impl Receipts {
     /// Keeps the responses to a write that was executed at `now`.
     pub(super) fn record(&self, id: HoldId, now: Time, responses: &[Response]) {
         let fits = responses.iter().map(response_bytes).sum::<usize>() <= RESPONSE_BYTES_MAX;
-        let encoded = fits.then(|| rmp_serde::to_vec(responses).ok()).flatten().unwrap_or_default();
+        let encoded = if fits { encode_responses(responses) } else { Vec::new() };
         let mut kept = self.lock();
         kept.bytes += ENTRY_BYTES + encoded.len();
         match kept.responses.insert(id, encoded.into()) {
@@ -65,7 +65,7 @@ impl Receipts {
     pub(super) fn find(&self, ticket: &Ticket, now: Time) -> Result<Vec<Response>, NoReceipt> {
         let kept = self.lock();
         match kept.responses.get(&ticket.id) {
-            Some(encoded) => rmp_serde::from_slice(encoded).map_err(|_| NoReceipt::Forgotten),
+            Some(encoded) => decode_responses(encoded).ok_or(NoReceipt::Forgotten),
             None if kept.forgotten >= Some(*ticket.window.start()) => Err(NoReceipt::Forgotten),
             None => Err(NoReceipt::Unexecuted(now)),
         }

@@ -2,11 +2,13 @@
 
 use std::error::Error;
 
+use base64::prelude::*;
 use bytes::Bytes;
 use engine::{Cf, Direction};
 use node::{Chunk, Condition, Expiry, Outcome, Read, RequestError, Response, Scan, Time, Write};
 use proto::outcome::{Effect, each};
 use proto::peer::RegionError;
+use proto::store::encode_responses;
 use proto::{ErrorCode, Request};
 
 use crate::ask::{Ask, Command, Reply, Told};
@@ -105,9 +107,10 @@ pub(super) fn reply(ask: &Ask, outcome: Outcome) -> Reply {
         (_, Err(error)) if !matches!(error, RequestError::Partial(_)) => refusal(&error),
         // The chunk came as a program, and its client wants the responses as they are.
         (Ask::Commands { commands, .. }, outcome) if commands.is_empty() => match outcome {
-            Ok(responses) => Reply::Each(vec![Told::Answer(Answer::Value(
-                serde_json::to_string(&responses).ok(),
-            ))]),
+            Ok(responses) => {
+                let encoded = BASE64_STANDARD.encode(encode_responses(&responses));
+                Reply::Each(vec![Told::Answer(Answer::Value(Some(encoded)))])
+            }
             Err(error) => refusal(&error),
         },
         (Ask::Commands { commands, .. }, outcome) => {

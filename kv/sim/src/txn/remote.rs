@@ -10,8 +10,10 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
+use base64::prelude::*;
 use bytes::Bytes;
 use client::{Cause, Cluster, Error, Pending, Result};
+use proto::store::decode_responses;
 use proto::txn::Read;
 use proto::{ErrorCode, Request, Response};
 use rand::RngExt;
@@ -175,9 +177,11 @@ impl Remote {
         };
         match self.wait(send).await {
             Event::Replied(Reply::Each(ref told))
-                if let [Told::Answer(Answer::Value(Some(json)))] = &told[..] =>
+                if let [Told::Answer(Answer::Value(Some(text)))] = &told[..] =>
             {
-                Ok(serde_json::from_str(json).expect("the store has encoded responses"))
+                let responses =
+                    BASE64_STANDARD.decode(text).ok().and_then(|it| decode_responses(&it));
+                Ok(responses.expect("the store has encoded responses"))
             }
             Event::Replied(Reply::Refused { .. }) => Err(Outcome::Aborted),
             _ => Err(Outcome::Unknown),
