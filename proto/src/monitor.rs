@@ -136,22 +136,3 @@ fn decode<T: DeserializeOwned>(frame: &Frame, kind: Kind) -> Option<T> {
     }
     read_whole(&frame.payload).ok().map(|Family::Monitor(content)| content)
 }
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::Message;
-    use crate::frame::{FRAME_BYTES_MAX, FrameDecoder};
-
-    #[test]
-    fn a_query_fails_alone_at_a_server_that_does_not_know_it() {
-        let mut bytes = BytesMut::new();
-        Query::Health.encode(7, SizeLimits::of_frame(FRAME_BYTES_MAX), &mut bytes).unwrap();
-        let frame = FrameDecoder::default().decode(&mut bytes).unwrap().unwrap();
-        assert_eq!(
-            (Query::of_frame(&frame), Report::of_frame(&frame)),
-            (Some(Query::Health), None)
-        );
-        assert_eq!(Message::decode(&frame).unwrap_err().request_id(), Some(7));
-    }
-}

@@ -82,28 +82,3 @@ pub fn program_of(frame: &Frame) -> Option<Bytes> {
     let Family::TxnRead(Variant::Scan(Received { x })) = read_whole(&frame.payload).ok()?;
     Some(x)
 }
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::frame::{FRAME_BYTES_MAX, FrameDecoder};
-    use crate::txn::Timestamp;
-    use crate::{Message, Request};
-
-    #[test]
-    fn a_store_that_knows_no_programs_sees_a_plain_scan() {
-        let (start, end, point) = ("a".into(), Some("b".into()), ReadPoint::at(Timestamp(5)));
-        let read = Read::Scan { start, end, limit: 7, reverse: true, keys_only: false, point };
-        let (mut bytes, limits) = (BytesMut::new(), SizeLimits::of_frame(FRAME_BYTES_MAX));
-        encode((&read, &"program".into()), 1, limits, &mut bytes).unwrap();
-        let plain = Message::Request(Request::TxnRead(read));
-        plain.encode_cut(2, limits, &mut bytes).unwrap();
-        for program in [Some("program".into()), None] {
-            let frame = FrameDecoder::default().decode(&mut bytes).unwrap().unwrap();
-            assert_eq!(
-                (Message::decode(&frame).unwrap(), program_of(&frame)),
-                (plain.clone(), program)
-            );
-        }
-    }
-}

@@ -7,6 +7,7 @@
 #[path = "../../fuzz/src/lib.rs"]
 pub mod bodies;
 
+mod extensions;
 mod frames;
 mod messages;
 mod packets;

@@ -24,9 +24,6 @@ mod split;
 mod store;
 mod txn;
 
-#[cfg(test)]
-mod tests;
-
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};

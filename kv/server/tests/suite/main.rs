@@ -16,6 +16,7 @@ mod first_release;
 mod founding;
 mod full_disk;
 mod functions;
+mod grpc_door;
 mod health;
 mod hot;
 mod issued;

@@ -233,3 +233,33 @@ fn key_error(error: KeyError, keys: Keys) -> kvrpcpb::KeyError {
     }
     out
 }
+
+#[cfg(test)]
+mod tests {
+    use proto::peer::RegionId;
+
+    use super::*;
+
+    /// With an empty list of regions, a client retries at once, and soon runs out of retries.
+    #[test]
+    fn a_region_that_has_lost_the_keys_of_a_client_is_not_found() {
+        let region =
+            |end: &Bytes| Region { id: RegionId(7), end: end.clone(), ..Region::default() };
+        let refusal = |error| match Refusal::new(RequestError::Region(error), Keys::default()) {
+            Refusal::Region(refusal) => refusal,
+            other => panic!("{other:?}"),
+        };
+        let [all, none] = [Bytes::new(), proto::keys::encode_key(b"")];
+        let seen = refusal(RegionError::EpochNotMatch { current: vec![region(&all)] });
+        assert_eq!(seen.epoch_not_match.unwrap().current_regions.len(), 1);
+        let key = Bytes::from_static(b"k");
+        for error in [
+            RegionError::EpochNotMatch { current: vec![region(&none)] },
+            RegionError::KeyNotInRegion { key, region: Box::new(region(&none)) },
+        ] {
+            let unseen = refusal(error);
+            assert_eq!(unseen.region_not_found.map(|it| it.region_id), Some(7));
+            assert_eq!(unseen.epoch_not_match, None);
+        }
+    }
+}

@@ -73,3 +73,23 @@ fn fatal(message: String) -> errorpb::Error {
         ..errorpb::Error::default()
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use node::RequestError;
+    use tonic::Code;
+
+    use super::*;
+    use crate::doors::grpc::keys::Keys;
+
+    /// A client takes an error of a key as proof that its transaction is not committed.
+    #[test]
+    fn an_undetermined_commit_is_no_error_of_a_key() {
+        let unknown = || Refusal::new(RequestError::lost(), Keys::default());
+        let commit = kvrpcpb::CommitResponse::refused(unknown()).unwrap_err();
+        let prewrite = kvrpcpb::PrewriteResponse::refused(unknown()).unwrap_err();
+        assert_eq!([commit.code(), prewrite.code()], [Code::Unavailable; 2]);
+        let swap = kvrpcpb::RawCasResponse::refused(unknown()).unwrap();
+        assert!(swap.region_error.is_none() && !swap.error.is_empty(), "it must not be retried");
+    }
+}

@@ -1,26 +1,28 @@
 //! Users at the gRPC door.
 
 use grpc::pdpb::{UpdateGcSafePointRequest, UpdateGcSafePointResponse};
+use tempfile::NamedTempFile;
 use tonic::Code;
 
 use super::client::Client;
-use super::{RawPutRequest, RawPutResponse, Running, Server, address, config};
+use super::{Config, RawPutRequest, RawPutResponse, Server, address, config};
 
 /// `app:secret` and `app:wrong`.
 const RIGHT: Option<&str> = Some("Basic YXBwOnNlY3JldA==");
 const WRONG: Option<&str> = Some("Basic YXBwOndyb25n");
 
-async fn connect(server: &Running) -> Client {
-    let users = &server.context.users;
-    users.set("default", &[b"off"]).unwrap();
-    users.set("app", &[b"on", b">secret", b"~app:*", b"+set"]).unwrap();
-    Client::connect(address(server)).await
+/// Returns a configuration in which `app` is the only user, and its file of users.
+fn restricted() -> (Config, NamedTempFile) {
+    let file = NamedTempFile::new().unwrap();
+    std::fs::write(&file, "user default off\nuser app on >secret ~app:* +set\n").unwrap();
+    (config(&[&format!("--aclfile={}", file.path().display())]), file)
 }
 
 #[tokio::test]
 async fn every_request_needs_the_credentials_of_its_connection() {
-    let server = Server::start(config(&[])).unwrap();
-    let mut client = connect(&server).await;
+    let (config, _file) = restricted();
+    let server = Server::start(config).unwrap();
+    let mut client = Client::connect(address(&server)).await;
     let mut put = async |authorization, key: &'static str| {
         client.authorization = authorization;
         let request = RawPutRequest { key: key.into(), value: "v".into(), ..Default::default() };
@@ -38,8 +40,9 @@ async fn every_request_needs_the_credentials_of_its_connection() {
 
 #[tokio::test]
 async fn only_administrators_move_the_safe_point() {
-    let server = Server::start_scheduler(config(&[]), scheduler::Options::default()).unwrap();
-    let mut client = connect(&server).await;
+    let (config, _file) = restricted();
+    let server = Server::start_scheduler(config, scheduler::Options::default()).unwrap();
+    let mut client = Client::connect(address(&server)).await;
     client.authorization = RIGHT;
     let request = UpdateGcSafePointRequest { safe_point: 1, ..Default::default() };
     let moved = client.call::<UpdateGcSafePointResponse>("pdpb.PD/UpdateGCSafePoint", &request);

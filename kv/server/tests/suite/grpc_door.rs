@@ -1,4 +1,4 @@
-//! Streams of requests as the clients for Go and Java send them, and malformed requests.
+//! The gRPC door: streams of requests as the clients for Go and Java send them, and malformed requests.
 
 mod auth;
 mod client;
@@ -12,19 +12,11 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
 use bytes::Bytes;
-use node::RequestError;
-use proto::peer::{Region, RegionError, RegionId};
 use proto::scheduler::{self as scheduling, Addresses, Registration};
 use rand::rngs::SmallRng;
 use rand::{Rng, RngExt, SeedableRng};
 use tonic::Code;
 
-use super::keys::Keys;
-use super::refusal::Refusal;
-use super::responses::Refusable;
-use crate::config::{Config, Request as Arguments};
-use crate::link::Link;
-use crate::{Running, Server};
 use client::{Call, Client, frame};
 use grpc::health::health_check_response::ServingStatus;
 use grpc::health::{HealthCheckRequest, HealthCheckResponse};
@@ -39,6 +31,8 @@ use grpc::tikvpb::batch_commands_request::{Request, request::Cmd};
 use grpc::tikvpb::batch_commands_response::response::Cmd as Answer;
 use grpc::tikvpb::{BatchCommandsEmptyRequest, BatchCommandsRequest, BatchCommandsResponse};
 use random::Schema;
+use tinykv_server::config::{Config, Request as Arguments};
+use tinykv_server::{Running, Server};
 
 const BATCHES: &str = "tikvpb.Tikv/BatchCommands";
 
@@ -196,8 +190,9 @@ async fn a_scheduler_tells_the_cluster_id_and_growing_timestamps() {
     // The first store creates the cluster. The connection must not have cached that there was none.
     let addresses = Addresses { peer: "127.0.0.1:1".to_owned(), ..Addresses::default() };
     let store = Registration { nonce: 1, addresses, ..Registration::default() };
-    let mut link = Link::new(vec![address(&server).to_string()], ::client::Options::default());
-    link.call(scheduling::Request::Register(store)).await.unwrap();
+    let native =
+        ::client::Client::connect(address(&server).to_string(), ::client::Options::default());
+    native.await.unwrap().scheduler(scheduling::Request::Register(store)).await.unwrap();
     let members: GetMembersResponse =
         client.call("pdpb.PD/GetMembers", &GetMembersRequest::default()).await.unwrap();
     let cluster_id = members.header.unwrap().cluster_id;
@@ -264,39 +259,6 @@ async fn a_store_answers_health_checks() {
     assert_eq!(response.status(), ServingStatus::Serving);
     request.service = "nonsense".to_owned();
     assert_eq!(client.call::<()>(method, &request).await, Err(Code::NotFound));
-}
-
-/// With an empty list of regions, a client retries at once, and soon runs out of retries.
-#[test]
-fn a_region_that_has_lost_the_keys_of_a_client_is_not_found() {
-    let region = |end: &Bytes| Region { id: RegionId(7), end: end.clone(), ..Region::default() };
-    let refusal = |error| match Refusal::new(RequestError::Region(error), Keys::default()) {
-        Refusal::Region(refusal) => refusal,
-        other => panic!("{other:?}"),
-    };
-    let [all, none] = [Bytes::new(), proto::keys::encode_key(b"")];
-    let seen = refusal(RegionError::EpochNotMatch { current: vec![region(&all)] });
-    assert_eq!(seen.epoch_not_match.unwrap().current_regions.len(), 1);
-    let key = Bytes::from_static(b"k");
-    for error in [
-        RegionError::EpochNotMatch { current: vec![region(&none)] },
-        RegionError::KeyNotInRegion { key, region: Box::new(region(&none)) },
-    ] {
-        let unseen = refusal(error);
-        assert_eq!(unseen.region_not_found.map(|it| it.region_id), Some(7));
-        assert_eq!(unseen.epoch_not_match, None);
-    }
-}
-
-/// A client takes an error of a key as proof that its transaction is not committed.
-#[test]
-fn an_undetermined_commit_is_no_error_of_a_key() {
-    let unknown = || Refusal::new(RequestError::lost(), Keys::default());
-    let commit = kvrpcpb::CommitResponse::refused(unknown()).unwrap_err();
-    let prewrite = kvrpcpb::PrewriteResponse::refused(unknown()).unwrap_err();
-    assert_eq!([commit.code(), prewrite.code()], [Code::Unavailable; 2]);
-    let swap = kvrpcpb::RawCasResponse::refused(unknown()).unwrap();
-    assert!(swap.region_error.is_none() && !swap.error.is_empty(), "it must not be retried");
 }
 
 #[tokio::test]
@@ -368,15 +330,15 @@ async fn send(client: &Client, method: &str, bytes: Bytes) {
 #[tokio::test]
 async fn random_requests_are_answered() {
     let seed = std::env::var("SEED").ok().map_or(1, |text| text.parse().unwrap());
-    println!("replay: SEED={seed} cargo test -p tinykv-server --lib grpc::tests::random");
+    println!("replay: SEED={seed} cargo test -p tinykv-server --test suite grpc_door::random");
     let mut random = SmallRng::seed_from_u64(seed);
     let mut schema = Schema::default();
-    schema.add(include_str!("../../../../../proto/tikv/errorpb.proto"));
-    schema.add(include_str!("../../../../../proto/tikv/metapb.proto"));
-    schema.add(include_str!("../../../../../proto/tikv/kvrpcpb.proto"));
-    schema.add(include_str!("../../../../../proto/tikv/tikvpb.proto"));
-    schema.add(include_str!("../../../../../proto/tikv/pdpb.proto"));
-    schema.add(include_str!("../../../../../proto/tikv/keyspacepb.proto"));
+    schema.add(include_str!("../../../../proto/tikv/errorpb.proto"));
+    schema.add(include_str!("../../../../proto/tikv/metapb.proto"));
+    schema.add(include_str!("../../../../proto/tikv/kvrpcpb.proto"));
+    schema.add(include_str!("../../../../proto/tikv/tikvpb.proto"));
+    schema.add(include_str!("../../../../proto/tikv/pdpb.proto"));
+    schema.add(include_str!("../../../../proto/tikv/keyspacepb.proto"));
     let store = Server::start(config(&[])).unwrap();
     let scheduler = Server::start_scheduler(config(&[]), scheduler::Options::default()).unwrap();
     let (store, scheduler) =

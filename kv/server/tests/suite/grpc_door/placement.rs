@@ -6,7 +6,7 @@ use tempfile::TempDir;
 
 use super::client::Client;
 use super::{address, config};
-use crate::{Running, Server};
+use tinykv_server::{Running, Server};
 
 struct Cluster {
     store: Running,
