@@ -25,6 +25,8 @@
 
 mod clock;
 mod cluster;
+#[cfg(shares_generics)]
+mod instance;
 mod leaderless;
 mod memory;
 mod node;
