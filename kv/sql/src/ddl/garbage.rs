@@ -38,13 +38,15 @@ impl Garbage {
         let Some(_ownership) = editor.try_own(OWNER)? else { return Ok(()) };
         editor.store.outlast_leases(None)?;
         let mut large = Vec::new();
-        for prefix in &catalog.garbage {
+        // An open transaction may still hold a lock in a dropped table, for up to a day.
+        let deleted = editor.options.interrupt.for_each(&catalog.garbage, |prefix| {
             match self.awaited_safe_point(editor, prefix)? {
                 Some(unused_since) => large.push((&prefix[..], unused_since)),
                 None => delete(editor, prefix)?,
             }
-        }
-        if large.is_empty() { Ok(()) } else { destroy(editor, &large) }
+            Ok(())
+        });
+        deleted.and(if large.is_empty() { Ok(()) } else { destroy(editor, &large) })
     }
 
     /// Returns the safe point for which the keys with a prefix wait; `None` if they are few.
@@ -87,10 +89,10 @@ fn destroy(editor: &Editor<'_>, prefixes: &[(&[u8], Timestamp)]) -> Result<()> {
         (start.into()..end.into(), unused_since)
     };
     let ranges: Vec<_> = prefixes.iter().map(range).collect();
-    let mut prefixes = prefixes.iter().map(|(prefix, _)| *prefix);
+    let prefixes = prefixes.iter().map(|(prefix, _)| *prefix);
     match editor.store.wait(&editor.options.interrupt, editor.store.txns.destroy_unused(&ranges))? {
         Err(client::Error::Rejected(it)) if it.code == ErrorCode::PermissionDenied => {
-            prefixes.try_for_each(|prefix| delete(editor, prefix))
+            editor.options.interrupt.for_each(prefixes, |prefix| delete(editor, prefix))
         }
         result => {
             let mut removed = prefixes.zip(result?).filter(|(_, is_removed)| *is_removed);

@@ -71,6 +71,21 @@ impl Interrupt {
         }
     }
 
+    /// Does independent pieces of work until it is interrupted. One that fails does not hold up the others; the first error is
+    /// returned at the end.
+    pub(crate) fn for_each<T>(
+        &self,
+        items: impl IntoIterator<Item = T>,
+        mut work: impl FnMut(T) -> Result<()>,
+    ) -> Result<()> {
+        let mut result = Ok(());
+        for item in items {
+            self.check()?;
+            result = result.and(work(item));
+        }
+        result
+    }
+
     /// Waits until a future is ready, or drops the future if interrupted.
     pub(super) fn block_on<T>(
         &self,

@@ -108,8 +108,8 @@ impl Store {
         for dropped in all.keys().filter(|id| !exists.contains(id)) {
             self.write_statistics(options, *dropped, None)?;
         }
-        let mut due = catalog.tables.values().filter(|it| self.statistics.is_due(it));
-        due.try_for_each(|table| self.analyze(options, table))
+        let due = catalog.tables.values().filter(|it| self.statistics.is_due(it));
+        options.interrupt.for_each(due, |table| self.analyze(options, table))
     }
 
     fn write_statistics(

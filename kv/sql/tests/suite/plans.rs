@@ -298,6 +298,29 @@ fn statistics_are_gathered_and_renewed_without_a_request() {
     assert!(stores.take_scanned() < 10, "another server reads the statistics, not the table");
 }
 
+/// As when one of its regions has lost its majority.
+#[test]
+fn a_table_that_cannot_be_read_keeps_no_other_from_its_statistics() {
+    let stores = Stores::new(1000);
+    let script = "CREATE TABLE t LIKE orders; INSERT INTO t SELECT * FROM orders";
+    execute(&mut shop(&stores).1, script).unwrap();
+    let lost = std::sync::OnceLock::new();
+    let server = stores.server(Options::default(), move |event| match event {
+        Event::Send(Request::TxnRead(proto::txn::Read::Scan { start, .. })) if start[0] == b't' => {
+            lost.get_or_init(|| start.clone()) != start
+        }
+        _ => true,
+    });
+    let mut session = connect(&server);
+    let mut scans = || {
+        let query = |table| format!("SELECT * FROM {table} WHERE state = 'done'");
+        ["orders", "t"].map(|table| first_scan(&mut session, &query(table)))
+    };
+    assert_eq!(scans(), ["Range scan of orders by state", "Range scan of t by state"]);
+    server.refresh_statistics().unwrap_err();
+    assert_eq!(scans(), ["Range scan of orders by state", "Full scan of t"]);
+}
+
 #[test]
 fn a_value_that_the_sample_lacks_is_found_by_its_index() {
     let (_, mut session) = shop(&Stores::new(1000));

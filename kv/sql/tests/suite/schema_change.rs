@@ -308,6 +308,21 @@ fn a_large_table_is_removed_as_a_range_once_the_safe_point_has_passed_its_reader
     assert_eq!(*writes.lock(), ["collect", "destroy", "destroy", "destroy", "commit"]);
 }
 
+#[test]
+fn a_lock_in_a_dropped_table_keeps_no_other_from_being_deleted() {
+    let (stores, mut session) = filled(9);
+    execute(&mut session, "CREATE TABLE u LIKE t; INSERT INTO u SELECT * FROM t").unwrap();
+    let mut holder = stores.connect();
+    execute(&mut holder, "BEGIN; SELECT * FROM t WHERE id = 0 FOR UPDATE").unwrap();
+    execute(&mut session, "DROP TABLE t; DROP TABLE u").unwrap();
+    let server = stores.server(Options::default(), |event| matches!(event, Event::Send(_)));
+    assert_eq!(server.clean_up().unwrap_err().kind, Kind::LockTimeout);
+    assert_eq!(stores.table_keys(), 4, "only the page with the lock is left");
+    execute(&mut holder, "ROLLBACK").unwrap();
+    server.clean_up().unwrap();
+    assert_eq!(stores.table_keys(), 0);
+}
+
 /// Each search asks every region of the cluster.
 #[test]
 fn large_tables_that_are_dropped_together_share_the_searches_for_locks() {
