@@ -20,13 +20,14 @@ const ENGINE: &str = "kv/engine/Cargo.toml";
 const ENGINE_ROOT: &str = "kv/engine/src/lib.rs";
 
 /// A file, and the beginning of the lines that it loses, with their comments.
-const REMOVED: [(&str, &str); 6] = [
+const REMOVED: [(&str, &str); 7] = [
     (ENGINE, "tinykv-engine = "),
     (SERVER, "lua = "),
     (SERVER, "scripts = "),
     (WORKSPACE, "    \"kv/lua\""),
     (WORKSPACE, "lua = "),
     (WORKSPACE, "rilua = "),
+    (WORKSPACE, "unexpected_cfgs = "),
 ];
 
 /// A file, the beginning of a line in it, and the text that goes before that line and its comment.
@@ -43,7 +44,7 @@ const INSERTED: [(&str, &str, &str); 5] = [
     (
         WORKSPACE,
         "unreachable_pub = ",
-        r#"unexpected_cfgs = { level = "warn", check-cfg = ['cfg(feature, values("scripts"))'] }"#,
+        r#"unexpected_cfgs = { level = "warn", check-cfg = ['cfg(shares_generics)', 'cfg(feature, values("scripts"))'] }"#,
     ),
 ];
 
