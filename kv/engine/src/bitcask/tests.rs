@@ -33,6 +33,10 @@ fn get(engine: &Bitcask, key: &str) -> Option<String> {
     value.map(|value| String::from_utf8(value.to_vec()).unwrap())
 }
 
+fn merge_all(engine: &Bitcask) {
+    testkit::wait_until("merging ends", || !engine.merge_step().unwrap());
+}
+
 fn segments(fs: &MemFs) -> Vec<PathBuf> {
     let names = fs.list(Path::new("data")).unwrap().into_iter();
     let is_segment = |name: &PathBuf| name.extension().is_some_and(|e| e == "seg");
@@ -252,7 +256,7 @@ fn a_segment_of_removals_stays_while_an_older_one_holds_the_key() {
     batch.delete(Cf::Default, "removed");
     engine.write(batch, Durability::Always).unwrap();
     engine.shared.roll(&mut engine.shared.log.lock()).unwrap();
-    while engine.merge_step().unwrap() {}
+    merge_all(&engine);
     assert!(engine.shared.segments.load().get(first).is_some());
     drop(engine);
     assert_eq!(get(&start(&fs).unwrap(), "removed"), None);
@@ -312,7 +316,7 @@ fn a_hint_of_several_pieces_is_used() {
         (0..keys).for_each(|key| _ = batch.put(Cf::Default, format!("key{key}"), "value"));
         engine.write(batch, Durability::Always).unwrap();
         engine.shared.roll(&mut engine.shared.log.lock()).unwrap();
-        while engine.merge_step().unwrap() {}
+        merge_all(&engine);
         drop(engine);
         let engine = start();
         assert_eq!(engine.stats().cfs[0].keys, keys);
@@ -326,7 +330,7 @@ fn a_hint_is_used_and_a_bad_one_is_not() {
     let fs = MemFs::new();
     let engine = start(&fs).unwrap();
     fill(&engine, 1);
-    while engine.merge_step().unwrap() {}
+    merge_all(&engine);
     drop(engine);
     let hints: Vec<PathBuf> =
         segments(&fs).iter().map(|path| path.with_extension("hint")).collect();
@@ -457,7 +461,7 @@ fn damage(fs: &MemFs, engine: &Bitcask, key: &str) -> NonZeroU32 {
 }
 
 fn maintain(engine: &Bitcask) {
-    while engine.merge_step().unwrap() {}
+    merge_all(engine);
 }
 
 #[test]
