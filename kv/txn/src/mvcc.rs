@@ -31,14 +31,14 @@ impl<'a> Reader<'a> {
     /// If the engine cannot be read, or its data is not valid; so do all methods here.
     pub fn lock(&self, key: &[u8]) -> engine::Result<Option<Lock>> {
         // stage 4a
-        let Some(bytes) = self.view.get(Cf::Lock, &lookup_key(key, &[]))? else { return Ok(None) };
+        let Some(bytes) = self.view.get(Cf::Lock, &lookup_key(key))? else { return Ok(None) };
         Lock::decode(&bytes).map(Some).ok_or_else(|| invalid("a lock"))
     }
 
     /// Returns the lock of a key if it has one that can be read without waiting for a disk.
     #[must_use]
     pub fn cached_lock(&self, key: &[u8]) -> Option<Lock> {
-        match self.view.get_nowait(Cf::Lock, &lookup_key(key, &[])) {
+        match self.view.get_nowait(Cf::Lock, &lookup_key(key)) {
             Ok(engine::Lookup::Ready(Some(bytes))) => Lock::decode(&bytes),
             _ => None,
         }

@@ -45,21 +45,22 @@ pub fn encode_key(user_key: &[u8]) -> Bytes {
 pub fn encode_key_with(user_key: &[u8], suffix: &[u8]) -> Vec<u8> {
     let groups = user_key.len() / GROUP_BYTES + 1;
     let mut key = Vec::with_capacity(1 + groups * (GROUP_BYTES + 1) + suffix.len());
-    write_key(user_key, suffix, |part| key.extend_from_slice(part));
+    write_key(user_key, |part| key.extend_from_slice(part));
+    key.extend_from_slice(suffix);
     key
 }
 
-/// Returns the same bytes as [`encode_key_with`], but keeps a short key on the stack.
+/// Returns the same bytes as [`encode_key`], but keeps a short key on the stack.
 #[inline]
 #[must_use]
-pub fn lookup_key(user_key: &[u8], suffix: &[u8]) -> impl Deref<Target = [u8]> + use<> {
+pub fn lookup_key(user_key: &[u8]) -> impl Deref<Target = [u8]> + use<> {
     let mut key = SmallVec::<[u8; 128]>::new();
-    write_key(user_key, suffix, |part| key.extend_from_slice(part));
+    write_key(user_key, |part| key.extend_from_slice(part));
     key
 }
 
 #[inline]
-fn write_key(user_key: &[u8], suffix: &[u8], mut write: impl FnMut(&[u8])) {
+fn write_key(user_key: &[u8], mut write: impl FnMut(&[u8])) {
     let (full, last) = user_key.as_chunks::<GROUP_BYTES>();
     write(&[TXN]);
     for group in full {
@@ -70,7 +71,6 @@ fn write_key(user_key: &[u8], suffix: &[u8], mut write: impl FnMut(&[u8])) {
     group[..last.len()].copy_from_slice(last);
     group[GROUP_BYTES] = MORE - (GROUP_BYTES - last.len()) as u8;
     write(&group);
-    write(suffix);
 }
 
 /// Decodes an engine's key to the user's key and what follows it; `None` if it is not valid.
@@ -153,7 +153,7 @@ mod tests {
         ) {
             let with_timestamp = [&encode_key(&one)[..], &behind].concat();
             prop_assert_eq!(decode_key(&with_timestamp), Some((one.clone().into(), &behind[..])));
-            prop_assert_eq!(&*lookup_key(&one, &behind), with_timestamp.as_slice());
+            prop_assert_eq!(&[&lookup_key(&one)[..], &behind].concat(), &with_timestamp);
             prop_assert_eq!(split_key(&with_timestamp.clone().into()), encode_key(&one));
             prop_assert_eq!(one.cmp(&other), encode_key(&one).cmp(&encode_key(&other)));
             // No other key is between a key and its versions.
