@@ -31,19 +31,16 @@ use grpc::tikvpb::batch_commands_request::{Request, request::Cmd};
 use grpc::tikvpb::batch_commands_response::response::Cmd as Answer;
 use grpc::tikvpb::{BatchCommandsEmptyRequest, BatchCommandsRequest, BatchCommandsResponse};
 use random::Schema;
-use tinykv_server::config::{Config, Request as Arguments};
+use tinykv_server::config::Config;
 use tinykv_server::{Running, Server};
+
+use crate::support::start;
 
 const BATCHES: &str = "tikvpb.Tikv/BatchCommands";
 
 /// Returns the configuration of a server in memory.
 fn config(flags: &[&str]) -> Config {
-    let all = ["tinykv-server", "--engine=memory", "--addr=127.0.0.1:0", "--resp-addr=off"];
-    let all = all.iter().chain(&["--status-addr=off"]).chain(flags);
-    match Arguments::parse(all.map(|&flag| flag.to_owned()).collect()).unwrap() {
-        Arguments::Run(config) => *config,
-        other => panic!("these flags do not run a store: {other:?}"),
-    }
+    start::config(&[&["--engine=memory", "--resp-addr=off", "--status-addr=off"], flags].concat())
 }
 
 fn address(server: &Running) -> SocketAddr {

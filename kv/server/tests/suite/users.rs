@@ -11,7 +11,7 @@ use tinykv_server::{Running, Server};
 
 use crate::support::http;
 use crate::support::resp::{Resp, show};
-use crate::support::start::{config, resp, start_memory};
+use crate::support::start::{config, file_flag, resp, start_memory};
 
 const USERS: &str = "\
 # A comment.
@@ -19,13 +19,6 @@ user default off
 user root on >secret ~* +@all
 user app on >secret ~app:* %R~shared:* %W~inbox:* +@all -@dangerous
 ";
-
-/// Writes a file, and returns the flag that names it.
-fn file_flag(folder: &TempDir, flag: &str, content: &str) -> String {
-    let path = folder.path().join(flag);
-    fs::write(&path, content).unwrap();
-    format!("--{flag}={}", path.display())
-}
 
 fn start() -> (Running, TempDir) {
     let folder = TempDir::new().unwrap();

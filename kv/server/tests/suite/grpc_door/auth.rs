@@ -1,26 +1,27 @@
 //! Users at the gRPC door.
 
 use grpc::pdpb::{UpdateGcSafePointRequest, UpdateGcSafePointResponse};
-use tempfile::NamedTempFile;
+use tempfile::TempDir;
 use tonic::Code;
 
 use super::client::Client;
 use super::{Config, RawPutRequest, RawPutResponse, Server, address, config};
+use crate::support::start::file_flag;
 
 /// `app:secret` and `app:wrong`.
 const RIGHT: Option<&str> = Some("Basic YXBwOnNlY3JldA==");
 const WRONG: Option<&str> = Some("Basic YXBwOndyb25n");
 
-/// Returns a configuration in which `app` is the only user, and its file of users.
-fn restricted() -> (Config, NamedTempFile) {
-    let file = NamedTempFile::new().unwrap();
-    std::fs::write(&file, "user default off\nuser app on >secret ~app:* +set\n").unwrap();
-    (config(&[&format!("--aclfile={}", file.path().display())]), file)
+/// Returns a configuration in which `app` is the only user, and the folder of its file of users.
+fn restricted() -> (Config, TempDir) {
+    let folder = TempDir::new().unwrap();
+    let users = "user default off\nuser app on >secret ~app:* +set\n";
+    (config(&[&file_flag(&folder, "aclfile", users)]), folder)
 }
 
 #[tokio::test]
 async fn every_request_needs_the_credentials_of_its_connection() {
-    let (config, _file) = restricted();
+    let (config, _folder) = restricted();
     let server = Server::start(config).unwrap();
     let mut client = Client::connect(address(&server)).await;
     let mut put = async |authorization, key: &'static str| {
@@ -40,7 +41,7 @@ async fn every_request_needs_the_credentials_of_its_connection() {
 
 #[tokio::test]
 async fn only_administrators_move_the_safe_point() {
-    let (config, _file) = restricted();
+    let (config, _folder) = restricted();
     let server = Server::start_scheduler(config, scheduler::Options::default()).unwrap();
     let mut client = Client::connect(address(&server)).await;
     client.authorization = RIGHT;

@@ -23,6 +23,13 @@ pub(crate) fn config(flags: &[&str]) -> Config {
     }
 }
 
+/// Writes a file, and returns the flag that names it.
+pub(crate) fn file_flag(folder: &TempDir, flag: &str, content: &str) -> String {
+    let path = folder.path().join(flag);
+    std::fs::write(&path, content).unwrap();
+    format!("--{flag}={}", path.display())
+}
+
 /// A running server.
 pub(crate) fn start(flags: &[&str]) -> Running {
     let chosen = flags.iter().any(|flag| flag.starts_with("--engine"));
