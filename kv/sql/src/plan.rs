@@ -22,7 +22,7 @@ use crate::syntax::ast::{FileFormat, Frame, SetOperator, TableName};
 
 pub(crate) use self::bounds::{Bounds, is_coarse};
 pub(crate) use self::expr::{
-    Estimate, Expr, Field, Probes, Subquery, Test, cannot_fail, has_subquery,
+    Estimate, Expr, Field, Probes, Subquery, Test, cannot_fail, has_subquery, listed_operand,
 };
 pub(crate) use self::lookups::{Lookup, lookups_in};
 pub(crate) use self::pushed::{TOP_ROWS_MAX, is_pushable};

@@ -7,6 +7,7 @@ mod alternatives;
 mod assignment;
 mod collation;
 mod comparison;
+mod conversion;
 mod cost;
 mod destination;
 mod folding;
@@ -63,6 +64,7 @@ use crate::syntax::ast::{Cte, Strength};
 use destination::Destination;
 use scope::{CteEntry, Scope};
 
+pub(crate) use conversion::Conversion;
 pub(crate) use reuse::{Dependencies, Guard};
 pub(crate) use scope::renamed;
 pub(crate) use system::{Subjects, SystemTable};

@@ -110,6 +110,21 @@ pub(crate) fn has_subquery(expr: &Expr) -> bool {
     matches!(expr, Expr::Subquery(..)) || expr.children().iter().any(has_subquery)
 }
 
+/// Returns the operand of `IN` with a list: of constants, or of parameters, which have an equation each.
+pub(crate) fn listed_operand(condition: &Expr) -> Option<&Expr> {
+    fn column(test: &Expr) -> Option<&Expr> {
+        let Expr::Compare(Comparison::Eq, pair) = test else { return None };
+        matches!(&**pair, [Expr::Field(_), Expr::Parameter(..)]).then(|| &pair[0])
+    }
+    match condition {
+        Expr::In(operand, _) => Some(operand),
+        Expr::Or(tests) => column(tests.first()?).filter(|first| {
+            tests.iter().all(|it| column(it).and_then(Expr::as_slot) == first.as_slot())
+        }),
+        _ => None,
+    }
+}
+
 /// Whether a condition has neither errors nor warnings, so that it can be checked on rows that would not have reached it.
 pub(crate) fn cannot_fail(condition: &Expr) -> bool {
     let is_harmless = match condition {

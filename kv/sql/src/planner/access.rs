@@ -17,7 +17,9 @@ use super::cost::{
 use crate::catalog::IndexState;
 use crate::codec::entry;
 use crate::datum::Type;
-use crate::plan::{Bounds, Expr, Scan, Slot, SortKey, TOP_ROWS_MAX, TableRef, has_subquery};
+use crate::plan::{
+    Bounds, Expr, Scan, Slot, SortKey, TOP_ROWS_MAX, TableRef, has_subquery, listed_operand,
+};
 
 pub(super) use self::column::{is_given, is_same_text};
 pub(super) use self::leap::Representatives;
@@ -202,7 +204,9 @@ pub(super) fn merged(
 ) -> Option<Vec<Scan>> {
     let source = &single.source;
     let of_branches = |condition: &&Expr| {
-        let Expr::Or(branches) = condition else { return None };
+        let (Expr::Or(branches), None) = (condition, listed_operand(condition)) else {
+            return None;
+        };
         let scan = |branch| Some(choose(environment, source, &[branch], Wanted::default()).0);
         let is_narrow =
             |scan: &Scan| !scan.bounds.is_empty() && (scan.is_constant() || !has_hash_key);

@@ -196,8 +196,7 @@ impl<'a> Estimator<'a> {
     fn value_of(&self, bounds: &Bounds) -> Option<Value> {
         match bounds {
             Bounds::Compare(_, Expr::Parameter(at, ty)) => {
-                self.environment.dependencies.note_value(*at);
-                Some(self.environment.parameters.get(*at)?.clone().with_collation(ty.collation()))
+                Some(self.environment.fixed_parameter(*at)?.with_collation(ty.collation()))
             }
             Bounds::Compare(_, value) => {
                 value.as_constant().cloned().or_else(|| folding::lossy_value(value))

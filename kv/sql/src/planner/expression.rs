@@ -135,6 +135,13 @@ impl Planner<'_> {
             {
                 call("not", vec![self.any(*comparison, operand, query, true)?])
             }
+            // Whether a key serves `NOT IN` depends on the values.
+            ast::Expr::Call(not)
+                if let ("not", [ast::Expr::In(_, list)]) = (&*not.name, &not.arguments[..])
+                    && list.len() > 1 =>
+            {
+                self.with_constants(|it| it.call(not))
+            }
             ast::Expr::Call(call) => self.call(call),
             ast::Expr::Subquery(query) => self.scalar_subquery(query),
             ast::Expr::Exists(query) => self.exists(query),

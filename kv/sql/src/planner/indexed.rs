@@ -50,8 +50,7 @@ impl Planner<'_> {
         let is_alike = match (own, stored) {
             (Expr::Constant(a), Expr::Constant(b)) => a == b,
             (Expr::Parameter(at, _), Expr::Constant(value)) => {
-                self.environment.dependencies.note_value(*at);
-                self.environment.parameters.get(*at) == Some(value)
+                self.environment.fixed_parameter(*at).as_ref() == Some(value)
             }
             (Expr::Boolean(a), Expr::Boolean(b)) => a == b,
             (Expr::Field(a), Expr::Field(b)) => a.slot == b.slot,

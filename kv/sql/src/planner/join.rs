@@ -10,7 +10,7 @@ use std::sync::Arc;
 use super::access::{self, Wanted};
 use super::order::{self, Member, Set, Source};
 use super::{Environment, simplify};
-use crate::plan::{Estimate, Expr, Field, Plan, Query, Scan, Slot, TableRef};
+use crate::plan::{Estimate, Expr, Field, Plan, Query, Scan, Slot, TableRef, listed_operand};
 use crate::syntax::ast::Comparison;
 
 pub(super) const RELATIONS_MAX: usize = Set::BITS as usize;
@@ -388,9 +388,9 @@ impl Relation {
         };
         let is_one_row = scan.as_ref().is_some_and(Scan::is_one_row);
         let is_connected = sets.iter().any(|set| set & joined != 0);
-        let has_equality = conditions
-            .iter()
-            .any(|it| matches!(it, Expr::Compare(Comparison::Eq, _) | Expr::In(..)));
+        let has_equality = conditions.iter().any(|it| {
+            matches!(it, Expr::Compare(Comparison::Eq, _)) || listed_operand(it).is_some()
+        });
         [
             is_one_row,
             is_connected,

@@ -155,10 +155,14 @@ impl Planner<'_> {
             rule = Rule::of_list(single, &items.iter().flatten().collect::<Vec<_>>());
             collation::align_with(single, items.iter().flatten())?;
         }
-        let tests: Vec<Expr> = items
+        let mut tests: Vec<Expr> = items
             .iter()
             .map(|it| self.compare_rows(Comparison::Eq, rule, &operand, it))
             .collect::<Result<_>>()?;
+        // By the other rules, the conversion of an item depends on its value.
+        if let ([single], Rule::Operator | Rule::Dates) = (&operand[..], rule) {
+            self.refer_listed(single, list, &mut tests);
+        }
         let ty = operand[0].ty();
         let is_ordered_alike = |it: &Type| it.has_keys_of(&ty) || it.is_moment() && ty.is_moment();
         let constant = |test: &Expr| match test {

@@ -6,7 +6,7 @@
 use std::sync::Arc;
 
 use super::scope::find;
-use crate::plan::{Expr, Field, Slot, SortKey, TableRef};
+use crate::plan::{Expr, Field, Slot, SortKey, TableRef, listed_operand};
 use crate::syntax::ast::{Assignment, Comparison};
 
 /// Returns the columns of a unique key that is assigned, and by which the conditions select several rows. It is empty if there is
@@ -51,7 +51,8 @@ fn compares(condition: &Expr, column: Slot, test: fn(Comparison) -> bool) -> boo
         Expr::Compare(comparison, pair) => {
             test(*comparison) && (is_bound(&pair[0], &pair[1]) || is_bound(&pair[1], &pair[0]))
         }
-        Expr::In(operand, _) => test(Comparison::Ge) && operand.as_slot() == Some(column),
-        _ => false,
+        other => {
+            test(Comparison::Ge) && listed_operand(other).and_then(Expr::as_slot) == Some(column)
+        }
     }
 }

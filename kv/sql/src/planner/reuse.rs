@@ -2,15 +2,15 @@
 //!
 //! A parameter is planned as a constant, since much depends on the value of one: `'7'` beside an integer, the pattern of
 //! `LIKE`, a limit. Where a value is only compared with a column, added or stored, and the planner has left it as it is,
-//! any other of its type would have led to the same plan. There the constant is replaced by a reference. The other
-//! parameters stay part of the plan.
+//! any other of its type would have led to the same plan. There the constant is replaced by a reference. So it is
+//! after a simple [`Conversion`]. The other parameters stay part of the plan.
 
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 
 use client::Timestamp;
 
-use super::{Planner, operand};
+use super::{Conversion, Environment, Planner, operand};
 use crate::catalog::Column;
 use crate::datum::{Charset, Type, Value};
 use crate::error::Result;
@@ -20,6 +20,9 @@ use crate::syntax::ast;
 /// Maximum number of nodes that a statement copies or estimates again, and the number that a query itself counts as.
 const SPENT_NODES_MAX: usize = 64 << 10;
 const QUERY_NODES: usize = 64;
+
+/// Maximum length of a list after `IN` whose items are references. They are compared one by one.
+const LIST_MAX: usize = 16;
 
 /// Records the parameters, statistics and snapshot on which a plan depends.
 #[derive(Debug, Default)]
@@ -32,6 +35,8 @@ pub(crate) struct Dependencies {
     constants: RefCell<Vec<usize>>,
     /// The parameters that are compared with a column of a narrower character set, in which they must fit.
     charsets: RefCell<BTreeMap<usize, Charset>>,
+    /// The further parameters, which follow those of the statement.
+    conversions: RefCell<Vec<Conversion>>,
     /// The first snapshot in which all its tables and indexes are complete.
     complete_since: Cell<Timestamp>,
     /// The ids of the tables for which it has asked for statistics.
@@ -95,6 +100,10 @@ impl Dependencies {
         self.estimated.take()
     }
 
+    pub(crate) fn conversions(&self) -> Vec<Conversion> {
+        self.conversions.borrow().clone()
+    }
+
     pub(crate) fn guards(&self, parameters: &[Value]) -> Vec<Guard> {
         let constants = self.constants.borrow();
         let guard = |(at, value): (usize, &Value)| match constants.get(at) {
@@ -122,7 +131,25 @@ impl Guard {
     }
 }
 
+impl Environment<'_> {
+    /// Returns the value behind a reference, for which the plan is then made.
+    pub(super) fn fixed_parameter(&self, at: usize) -> Option<Value> {
+        let Some(further) = at.checked_sub(self.parameters.len()) else {
+            self.dependencies.note_value(at);
+            return Some(self.parameters[at].clone());
+        };
+        let conversion = self.dependencies.conversions.borrow().get(further)?.clone();
+        self.dependencies.note_value(conversion.source);
+        conversion.apply(self.parameters)
+    }
+}
+
 impl Planner<'_> {
+    fn may_refer(&self) -> bool {
+        // The keys of `WITH ROLLUP` are recognized by their text, which must show the values.
+        !self.has_rollup() && !self.environment.dependencies.keeps_constants.get()
+    }
+
     /// Replaces the constant that a parameter has become by a reference, if it still has the parameter's value.
     pub(super) fn refer(&self, source: &ast::Expr, planned: &mut Expr) {
         let bare = match &*planned {
@@ -137,10 +164,24 @@ impl Planner<'_> {
             Value::Text(..) if environment.collation.charset() != Charset::Utf8mb4 => false,
             _ => Guard::Value(given.clone().with_collation(value.collation())).admits(value),
         };
-        // The keys of `WITH ROLLUP` are recognized by their text, which must show the values.
-        if is_same && !self.has_rollup() && !environment.dependencies.keeps_constants.get() {
+        if is_same && self.may_refer() {
             environment.dependencies.constants.borrow_mut()[*at] -= 1;
             *planned = Expr::Parameter(*at, Type::of(value));
+        }
+    }
+
+    /// Does that for the constant to which the parameter at a position was converted beside a column.
+    fn refer_converted(&self, at: usize, column: &Type, planned: &mut Expr) {
+        let Environment { parameters, dependencies, zone, .. } = self.environment;
+        if let Expr::Constant(value) = &*planned
+            && self.may_refer()
+            && let Some(conversion) = Conversion::new(at, Type::of(value), column, zone)
+            && conversion.apply(parameters).as_ref() == Some(value)
+        {
+            dependencies.constants.borrow_mut()[at] -= 1;
+            let mut conversions = dependencies.conversions.borrow_mut();
+            *planned = Expr::Parameter(parameters.len() + conversions.len(), Type::of(value));
+            conversions.push(conversion);
         }
     }
 
@@ -166,8 +207,12 @@ impl Planner<'_> {
 
     /// Plans a number of branches. Among many, parameters stay constants, by which a [search tree](search) is sorted.
     pub(super) fn branches<T>(&mut self, count: usize, plan: impl FnOnce(&mut Self) -> T) -> T {
-        let before = self.environment.dependencies.keeps_constants.get();
-        self.environment.dependencies.keeps_constants.set(before || count >= search::BRANCHES_MIN);
+        if count >= search::BRANCHES_MIN { self.with_constants(plan) } else { plan(self) }
+    }
+
+    /// Plans something in which parameters stay constants.
+    pub(super) fn with_constants<T>(&mut self, plan: impl FnOnce(&mut Self) -> T) -> T {
+        let before = self.environment.dependencies.keeps_constants.replace(true);
         let planned = plan(self);
         self.environment.dependencies.keeps_constants.set(before);
         planned
@@ -177,7 +222,7 @@ impl Planner<'_> {
         self.scopes.iter().any(|it| it.rollup.is_some())
     }
 
-    /// Does that for an operand of a planned comparison, if the other one is a column of its kind.
+    /// Replaces an operand of a planned comparison by a reference, if the other one is a column.
     pub(super) fn refer_compared(&self, sources: [&ast::Expr; 2], planned: &mut Expr) {
         let Expr::Compare(_, pair) = planned else { return };
         for (own, other) in [(0, 1), (1, 0)] {
@@ -199,6 +244,22 @@ impl Planner<'_> {
                     self.environment.dependencies.charsets.borrow_mut().insert(*at, charset);
                 }
                 self.refer(sources[own], &mut pair[own]);
+            } else {
+                self.refer_converted(*at, &column.ty.clone(), &mut pair[own]);
+            }
+        }
+    }
+
+    /// Does that for the planned equations of `IN`, if they are few and their column begins a key. Otherwise many rows
+    /// may be tested, for which a sorted list of constants is faster.
+    pub(super) fn refer_listed(&self, operand: &Expr, items: &[ast::Expr], tests: &mut [Expr]) {
+        if let Expr::Field(field) = operand
+            && let Some((table, at)) = &field.origin
+            && table.keys().any(|(_, columns, _)| columns.first() == Some(at))
+            && items.len() <= LIST_MAX
+        {
+            for (item, test) in items.iter().zip(tests) {
+                self.refer_compared([&ast::Expr::Default, item], test);
             }
         }
     }

@@ -152,7 +152,8 @@ impl Session {
         self.locks.journal.begin_statement();
         let lines = self.in_transaction(Access::Read, |session, txn| {
             let planned = session.plan(data, request, Some(Snapshot::of(txn)))?;
-            let mut executor = session.executor(&planned, request, Some(txn));
+            let parameters = planned.parameters(request.parameters);
+            let mut executor = session.executor(&planned, &parameters, Some(txn));
             match &planned.statement {
                 Statement::Query(query) if is_run => executor.analyze(query),
                 statement => executor.explain(statement),
@@ -234,14 +235,14 @@ impl Session {
     fn executor<'a>(
         &'a self,
         planned: &'a Planned,
-        request: Request<'a>,
+        parameters: &'a [Value],
         txn: Option<&'a mut Txn>,
     ) -> Executor<'a> {
         self.locks.journal.begin_run();
         let mut resources = self.resources();
         resources.now = planned.now.unwrap_or(resources.now);
         Executor::new(resources, txn, planned.slots)
-            .with(request.parameters, &planned.read_slots)
+            .with(parameters, &planned.read_slots)
             .enforcing(
                 planned
                     .references
@@ -258,8 +259,9 @@ impl Session {
         txn: Option<&mut Txn>,
         sink: Option<&mut (dyn Sink + '_)>,
     ) -> Result<Outcome> {
+        let parameters = planned.parameters(request.parameters);
         let (mut executor, mut outcome) =
-            (self.executor(planned, request, txn), Outcome::default());
+            (self.executor(planned, &parameters, txn), Outcome::default());
         match (&planned.statement, sink) {
             (Statement::Query(query), None) => {
                 let rows = executor.collect(&query.plan, &planned.outputs)?;

@@ -1,5 +1,6 @@
 //! Plans statements, and keeps the plans of those that may come again: [`Plans`].
 
+use std::borrow::Cow;
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
@@ -11,7 +12,7 @@ use crate::datum::{Collation, Value, Zone};
 use crate::error::Result;
 use crate::mode::SqlMode;
 use crate::plan::{Slot, Statement, slots_of};
-use crate::planner::{Dependencies, Environment, Guard, Planner};
+use crate::planner::{Conversion, Dependencies, Environment, Guard, Planner};
 use crate::result::ResultColumn;
 use crate::store::Txn;
 use crate::syntax::ast::{Data, Expr, Limit, Query};
@@ -37,6 +38,7 @@ pub(super) struct Planned {
     pub(super) references: Option<Arc<References>>,
     /// The time of its statement, if it serves only one and may contain that time.
     pub(super) now: Option<chrono::NaiveDateTime>,
+    conversions: Vec<Conversion>,
 }
 
 /// The transaction for which a statement is planned.
@@ -69,6 +71,25 @@ struct Kept {
     complete_since: Timestamp,
     guards: Vec<Guard>,
     is_reused: bool,
+}
+
+impl Planned {
+    /// Returns the parameters of an execution for which it was chosen, followed by their conversions.
+    pub(super) fn parameters<'a>(&self, given: &'a [Value]) -> Cow<'a, [Value]> {
+        if self.conversions.is_empty() {
+            return given.into();
+        }
+        let converted = |it: &Conversion| it.apply(given).expect("the plan was chosen for them");
+        given.iter().cloned().chain(self.conversions.iter().map(converted)).collect()
+    }
+}
+
+impl Kept {
+    fn admits(&self, parameters: &[Value]) -> bool {
+        self.guards.len() == parameters.len()
+            && self.guards.iter().zip(parameters).all(|(guard, value)| guard.admits(value))
+            && self.planned.conversions.iter().all(|it| it.apply(parameters).is_some())
+    }
 }
 
 impl Snapshot {
@@ -131,7 +152,7 @@ impl Session {
                 && kept.statistics.ptr_eq(&statistics))
             && (&kept.user, &kept.database, kept.settings) == (&self.user, &self.database, settings)
             && kept.complete_since <= snapshot.read_ts
-            && kept.guards.iter().zip(parameters).all(|(guard, value)| guard.admits(value))
+            && kept.admits(parameters)
         {
             kept.is_reused = true;
             return Ok(kept.planned.clone());
@@ -227,7 +248,17 @@ fn plan(environment: Environment<'_>, data: &Data) -> Result<(Planned, usize)> {
     let references = (planner.locks_exclusively || !matches!(statement, Statement::Query(_)))
         .then(|| environment.catalog.references().clone());
     let now = environment.dependencies.is_transient().then_some(environment.now);
-    let planned =
-        Planned { statement, slots, read_slots, outputs, columns, is_single_get, references, now };
+    let conversions = environment.dependencies.conversions();
+    let planned = Planned {
+        statement,
+        slots,
+        read_slots,
+        outputs,
+        columns,
+        is_single_get,
+        references,
+        now,
+        conversions,
+    };
     Ok((planned, planner.size()))
 }

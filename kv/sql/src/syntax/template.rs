@@ -1,8 +1,8 @@
 //! The text of a statement with `?` for the values that vary between its executions: [`Template`].
 //!
 //! Many drivers send each statement as text. Those with the same template are parsed and planned once. A literal is replaced
-//! only where a parameter means the same: as an operand of a comparison, a sum or a difference after `WHERE` or `SET`, and as a whole
-//! value in the rows of `INSERT`. Elsewhere it may name a column of the result, a position, or a part of a type.
+//! only where a parameter means the same: as an operand of a comparison, a sum or a difference after `WHERE` or `SET`, as a whole
+//! item of `IN` there, and as a whole value in the rows of `INSERT`. Elsewhere it may name a column of the result, a position, or a part of a type.
 
 use super::Dialect;
 use super::lexer::{Token, tokenize};
@@ -43,10 +43,18 @@ impl Template {
         let (mut clause, mut depth, mut copied) = (Clause::Head, 0, 0);
         // Whether `before` is a minus sign. A negative number stays part of the plan, so each gets a template of its own.
         let mut is_signed = false;
+        // The depth within the parentheses of the innermost `IN`.
+        let mut list_depth = None;
         for [(before, _), (token, span), (after, _)] in tokens.array_windows() {
             match token {
-                Token::Symbol("(") => depth += 1,
-                Token::Symbol(")") => depth -= 1,
+                Token::Symbol("(") => {
+                    depth += 1;
+                    list_depth = before.is_any(&["IN"]).then_some(depth).or(list_depth);
+                }
+                Token::Symbol(")") => {
+                    list_depth = list_depth.filter(|it| *it < depth);
+                    depth -= 1;
+                }
                 Token::Symbol("?") => return None,
                 Token::Symbol(";") if *after != Token::End => return None,
                 Token::Word(_) if token.is_any(&["SELECT"]) => return None,
@@ -54,7 +62,7 @@ impl Template {
                 Token::Word(_) if *before == Token::Symbol(".") => {}
                 Token::Word(_) => clause = clause.after(token, depth),
                 Token::Literal(literal @ (Value::Int(_) | Value::Decimal(_) | Value::Text(..)))
-                    if !is_signed && clause.varies(before, after, depth) =>
+                    if !is_signed && clause.varies([before, after], depth, list_depth) =>
                 {
                     template.text.extend([&text[copied..span.start], b" ? "].into_iter().flatten());
                     template.parameters.push(literal.to_public());
@@ -85,15 +93,17 @@ impl Clause {
     }
 
     /// Whether a literal between two tokens can be a parameter.
-    fn varies(self, before: &Token<'_>, after: &Token<'_>, depth: i32) -> bool {
+    fn varies(self, [before, after]: [&Token<'_>; 2], depth: i32, list_depth: Option<i32>) -> bool {
+        let is_item = before.is_any(&["(", ","]) && after.is_any(&[",", ")"]);
         match self {
+            Clause::Conditions if is_item => list_depth == Some(depth),
             Clause::Conditions => {
                 let is_operator =
                     before.is_any(&["=", "<>", "<", "<=", ">", ">=", "+", "-", "BETWEEN", "AND"]);
                 // Adjacent strings are one.
                 is_operator && !matches!(after, Token::Literal(_))
             }
-            Clause::Rows => depth == 1 && before.is_any(&["(", ","]) && after.is_any(&[",", ")"]),
+            Clause::Rows => depth == 1 && is_item,
             Clause::Head | Clause::Tail => false,
         }
     }

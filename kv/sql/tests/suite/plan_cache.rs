@@ -4,7 +4,7 @@ use rand::prelude::*;
 use sql::{Parsed, Rows, Script, Session, Value};
 
 use crate::cluster::{Stores, execute, run};
-use crate::plans::{COLUMNS, DEFINITION, pick};
+use crate::plans::{COLUMNS, DEFINITION, KEYS, pick};
 
 fn parse(text: &str) -> Parsed {
     Script::new(text.as_bytes()).unwrap().only_statement().unwrap()
@@ -89,6 +89,42 @@ fn statements_with_prices_and_times_of_change_are_planned_once() {
 }
 
 #[test]
+fn statements_with_quoted_ids_dates_and_short_lists_are_planned_once() {
+    let mut session = Stores::new(100).connect();
+    let table =
+        "CREATE TABLE t (id INT PRIMARY KEY, s VARCHAR(9), day DATE, seen TIMESTAMP, KEY (s))";
+    execute(&mut session, table).unwrap();
+    for id in 10..28 {
+        let row = format!("{id}, 's{id}', '2024-02-{id}', '2024-02-{id} 12:00:00'");
+        execute(&mut session, &format!("INSERT INTO t VALUES ({row})")).unwrap();
+    }
+    for condition in [
+        "id = '$'",
+        "id BETWEEN '$' AND '$'",
+        "day = '2024-02-$'",
+        "seen BETWEEN '2024-02-$' AND '2024-02-$ 23:59:59'",
+        "id IN (7, $, 9$)",
+        "id IN ('$', '1$')",
+        "s IN ('S$', 't$')",
+    ] {
+        let before = plans(&mut session);
+        for id in (10..28).map(|it: u32| it.to_string()) {
+            let query = format!("SELECT id FROM t WHERE {}", condition.replace('$', &id));
+            assert_eq!(run(&mut session, &query), id, "{query}");
+        }
+        let (after, later) = (plans(&mut session), plans(&mut session));
+        assert_eq!(after - before - (later - after), 1, "{condition}");
+    }
+    // This zone has no offset in winter.
+    let summer = "UPDATE t SET seen = '2024-07-01 12:00:00' WHERE id = 11";
+    execute(&mut session, &format!("SET time_zone = 'Europe/London'; {summer}")).unwrap();
+    for (day, id) in [("02-10", "10"), ("07-01", "11")] {
+        let query = format!("SELECT id FROM t WHERE seen = '2024-{day} 12:00:00'");
+        assert_eq!(run(&mut session, &query), id);
+    }
+}
+
+#[test]
 fn a_kept_plan_gives_the_result_of_a_new_one_for_any_parameters() {
     let (mut session, rng) = (Stores::new(5).connect(), &mut StdRng::seed_from_u64(1));
     let keys = "y YEAR, e ENUM('a', '2'), PRIMARY KEY (id), KEY (i), KEY (s), KEY (d), KEY (t)";
@@ -102,7 +138,10 @@ fn a_kept_plan_gives_the_result_of_a_new_one_for_any_parameters() {
         .unwrap();
     }
     let literals = "0, 1, 2, -1, 2001, 20240229, 18446744073709551615, 1.25, 1.250, 0.01, 0.1e0, 1e20, NULL, \
-                    '1', '2', 'a', 'AB', 'a%', '1.25', '2024-02-29', x'61', x'ff', DATE '2024-02-29'";
+                    '1', '2', '02', '2x', '1', '', '-1', '9223372036854775808', 'a', 'AB', 'a%', '1.25', \
+                    '2024-02-29', '2024-02-30', '2024-03-01', '0000-00-00', '2024-02-29 00:00:00', \
+                    '2024-02-29 01:00:00+01:00', '2024-02-29 00:00:00.5', x'61', x'ff', DATE '2024-02-29', \
+                    DATE '2024-03-01', TIMESTAMP '2024-02-29 00:00:00'";
     let values = execute(&mut session, &format!("SELECT {literals}")).unwrap().0.rows.remove(0);
     for column in COLUMNS.map(|it| it.0).into_iter().chain(["y", "e", "id"]) {
         for text in [
@@ -111,25 +150,56 @@ fn a_kept_plan_gives_the_result_of_a_new_one_for_any_parameters() {
             "SELECT $ + ?, ? FROM t WHERE id = 3",
             "SELECT ? - $, $ * ? FROM t WHERE id = 4",
             "SELECT id FROM t WHERE $ LIKE ? OR $ IN (?) ORDER BY id",
+            "SELECT id FROM t WHERE $ IN (?, ?) ORDER BY id",
+            "SELECT id, $ IN (?, 1), $ NOT IN (?, 'a') FROM t ORDER BY id",
             "UPDATE t SET $ = ? WHERE id = ?",
         ] {
             let text = text.replace('$', column);
             let kept = parse(&text);
-            let mut parameters = [(); 2].map(|()| values.choose(rng).unwrap().clone());
-            for _ in 0..24 {
+            let mut places = [rng.random_range(0..values.len()); 2];
+            for _ in 0..values.len() * 3 / 2 {
                 // Neighbours in the list mostly have the same type.
-                let own = parameters.choose_mut(rng).unwrap();
-                let at = values.iter().position(|it| it == own).unwrap() + rng.random_range(1..3);
-                *own = values[at % values.len()].clone();
+                *places.choose_mut(rng).unwrap() += rng.random_range(1..3);
+                let parameters = places.map(|at| values[at % values.len()].clone());
                 let [old, new] = [&kept, &parse(&text)].map(|parsed| {
                     execute(&mut session, "BEGIN").unwrap();
                     let result = rows(&mut session, parsed, &parameters);
+                    let result = (result, run(&mut session, "SHOW WARNINGS"));
                     let written = text
                         .starts_with("UPDATE")
                         .then(|| run(&mut session, "SELECT * FROM t LIMIT 3"));
                     execute(&mut session, "ROLLBACK").map(|_| (result, written)).unwrap()
                 });
                 assert_eq!(old, new, "{text} with {parameters:?}");
+            }
+        }
+    }
+}
+
+#[test]
+fn a_template_gives_the_result_of_its_literals() {
+    let (mut session, rng) = (Stores::new(5).connect(), &mut StdRng::seed_from_u64(2));
+    execute(&mut session, &format!("CREATE TABLE t ({DEFINITION}, {KEYS})")).unwrap();
+    for id in 0..20 {
+        let cells = COLUMNS.map(|it| pick(rng, &[it.1, &["NULL"]])).join(", ");
+        execute(&mut session, &format!("INSERT INTO t VALUES ({id}, {cells})")).unwrap();
+    }
+    let texts = ["'0'", "'1'", "'01'", "'1x'", "'2024-02-30'", "'2024-02-29 01:00:00+01:00'"];
+    for (column, stored, others) in COLUMNS {
+        for shape in
+            ["$ > ?", "$ BETWEEN ? AND ?", "$ IN (?, ?)", "NOT $ IN (?, ?) OR id IN (1, ?)"]
+        {
+            for _ in 0..30 {
+                let mut query = format!("SELECT id FROM t WHERE {shape} ORDER BY id");
+                while query.contains('?') {
+                    query = query.replacen('?', pick(rng, &[stored, others, &texts]), 1);
+                }
+                // A script has no template.
+                let [shared, own] = ["", ";"].map(|end| {
+                    let result = run(&mut session, &(query.replace('$', column) + end));
+                    (result, run(&mut session, "SHOW WARNINGS"))
+                });
+                assert_eq!(shared, own, "{query} on {column}");
             }
         }
     }
