@@ -10,13 +10,14 @@
 //! If the disk is full, a blocking write fails. Submitted batches stay queued in order and are retried until
 //! there is space: dropping one would mean dropping all later ones, which only their owner could resubmit.
 
+mod crowd;
 mod queue;
 
 use std::ops::Deref;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use crate::appender::{Appender, Durability};
 use crate::batch::{LogBatch, Ops};
@@ -42,10 +43,8 @@ const QUEUE_BYTES_MAX: u64 = 256 << 20;
 /// Idle time after which the mark is written.
 const MARK_AFTER: Duration = Duration::from_millis(5);
 
-/// Maximum number of times a leader yields to other writers before it commits, and the minimum
-/// number of writers for which that pays off.
+/// Maximum number of times a leader yields to other writers before it commits.
 const GATHER_YIELDS: usize = 16;
-const GATHER_CROWD: usize = 4;
 
 /// Interval between the writer thread's retries on a full disk.
 const FULL_RETRY: Duration = Duration::from_millis(500);
@@ -245,7 +244,6 @@ impl Shared {
             let group = self.queue.lock().take_group(bytes_max);
             let (told, kept) = commit(&mut appender, group);
             drop(appender);
-            let told_count = told.len();
             let told = self.keep(kept, told);
             // Run callbacks before handing over leadership, so that they stay in order.
             let mut waiters = Vec::new();
@@ -255,7 +253,7 @@ impl Shared {
                     Notify::Call(call) => call(result),
                 }
             }
-            let go_on = self.pass_on(is_writer, told_count);
+            let go_on = self.pass_on(is_writer, waiters.len());
             for (waiter, result) in waiters {
                 waiter.done(result);
             }
@@ -297,22 +295,25 @@ impl Shared {
     }
 
     /// Yields so that the writers of the last group can enqueue again and all share the next sync.
-    /// Otherwise two halves of them would alternate, each waiting for the other's sync.
     fn gather(&self) {
+        let mut queue = self.queue.lock();
         for _ in 0..GATHER_YIELDS {
-            let queue = self.queue.lock();
-            if queue.crowd < GATHER_CROWD || queue.waiting.len() >= queue.crowd {
+            if !queue.crowd.is_awaited(queue.waiting.len()) {
                 return;
             }
             drop(queue);
+            let start = Instant::now();
             thread::yield_now();
+            queue = self.queue.lock();
+            queue.crowd.yielded(start.elapsed());
         }
     }
 
-    /// Hands leadership to the head of the queue. Returns true if this thread keeps it.
-    fn pass_on(&self, is_writer: bool, told: usize) -> bool {
+    /// Hands leadership to the head of the queue, before `blocked` threads resume. Returns true if this thread keeps it.
+    fn pass_on(&self, is_writer: bool, blocked: usize) -> bool {
         let mut queue = self.queue.lock();
-        queue.crowd = queue.waiting.len() + told;
+        let queued = queue.waiting.len();
+        queue.crowd.committed(blocked, queued);
         queue.writer_leads = false;
         queue.unmarked = true;
         queue.commits += 1;

@@ -3,6 +3,7 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
+use super::crowd::Crowd;
 use crate::appender::Durability;
 use crate::batch::Ops;
 use crate::error::{Error, Result};
@@ -41,8 +42,7 @@ pub(super) struct Queue {
     pub(super) commits: u64,
     /// Whether the writer thread waits without a time limit.
     pub(super) writer_asleep: bool,
-    /// Number of batches queued or just completed at the last handover: an estimate of the number of writers.
-    pub(super) crowd: usize,
+    pub(super) crowd: Crowd,
     pub(super) stop: bool,
 }
 
