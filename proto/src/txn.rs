@@ -26,6 +26,7 @@ mod lock;
 pub mod pushdown;
 mod read;
 mod response;
+pub mod stamped;
 mod write;
 
 pub use crate::scheduler::{Timestamp, WaitFor};

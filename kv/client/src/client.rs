@@ -1,8 +1,9 @@
 //! The client: routing, retries and timeouts.
 
 mod monitor;
+mod progress;
+mod stamping;
 
-use std::io;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -23,6 +24,8 @@ use crate::options::Options;
 use crate::regions::Regions;
 use crate::servers::{Server, Servers};
 use crate::timestamps::Timestamps;
+use progress::{Progress, Stage};
+use stamping::StampingPause;
 
 /// Maximum number of redirects that a request follows.
 const REDIRECTS_MAX: u32 = 8;
@@ -48,6 +51,7 @@ struct Inner {
     /// A client of the scheduler, connected on first use.
     scheduler: OnceCell<Client>,
     timestamps: Timestamps,
+    stamping_pause: StampingPause,
     open: Arc<OpenTransactions>,
     /// Each removal of locks that runs in the background has a receiver.
     cleanups: watch::Sender<()>,
@@ -64,16 +68,6 @@ pub(crate) struct Call<'a> {
     pub(crate) timeout: Duration,
     /// The `HOST:PORT` of the only server that may execute it; `None` for the one in charge.
     pub(crate) server: Option<&'a str>,
-}
-
-/// Progress of a request, which determines its error on timeout.
-enum Stage {
-    /// No connection yet; the last failure, if there was one.
-    Connecting(Option<Error>),
-    /// Waiting for an in-flight slot, or backing off before a retry.
-    Waiting(Option<Error>),
-    /// In flight.
-    Sent(Arc<Server>),
 }
 
 impl Client {
@@ -131,6 +125,7 @@ impl Client {
             leaders,
             scheduler,
             timestamps,
+            stamping_pause: StampingPause::default(),
             open: Arc::default(),
             cleanups: watch::Sender::new(()),
             cluster,
@@ -246,26 +241,29 @@ impl Client {
     }
 
     async fn deliver(&self, message: Outgoing<'_>, call: Call<'_>) -> Result<Answer> {
-        let mut stage = Stage::Connecting(None);
+        let mut progress = Progress::new();
         let only = call.server.map(|address| self.inner.servers.at(address));
         let deadline = Instant::now() + call.timeout;
-        let attempts = self.attempts(only.as_ref(), &message, call, &mut stage);
-        match tokio::time::timeout_at(deadline, attempts).await {
-            Ok(result) => result,
-            Err(_) => {
-                let Inner { servers, regions, leaders, .. } = &*self.inner;
-                let server = match &stage {
-                    Stage::Sent(silent) => Arc::clone(silent),
-                    _ => only.clone().unwrap_or_else(|| servers.current()),
-                };
-                if only.is_none() {
-                    // Fail over, so that later requests try another server.
-                    servers.leave(&server);
-                    regions.failed(&server.address);
-                    leaders.failed(&server.address);
-                }
-                Err(expired(stage, &server, call.writes, call.timeout))
-            }
+        let attempts = self.attempts(only.as_ref(), &message, call, &mut progress);
+        if let Ok(result) = tokio::time::timeout_at(deadline, attempts).await {
+            return result;
+        }
+        let servers = &self.inner.servers;
+        let server = progress.asked().map_or_else(|| servers.current(), Arc::clone);
+        if only.is_none() {
+            // Fail over, so that later requests try another server.
+            servers.leave(&server);
+            self.suspect(&server.address, &progress);
+        }
+        Err(progress.expired(&server, call))
+    }
+
+    /// Forgets what a store leads, since an attempt has failed there, unless it has served others meanwhile. One region
+    /// without a majority would otherwise send the requests of all regions on a detour.
+    fn suspect(&self, store: &str, progress: &Progress) {
+        if !progress.were_others_served() {
+            self.inner.leaders.failed(store);
+            self.inner.regions.failed(store);
         }
     }
 
@@ -276,10 +274,10 @@ impl Client {
         only: Option<&Arc<Server>>,
         message: &Outgoing<'_>,
         call: Call<'_>,
-        stage: &mut Stage,
+        progress: &mut Progress,
     ) -> Result<Answer> {
         if let (None, Message::Request(request)) = (only, &message.message)
-            && let Some(result) = self.attempt_at_leader(request, message, call, stage).await
+            && let Some(result) = self.attempt_at_leader(request, message, call, progress).await
         {
             return result;
         }
@@ -287,9 +285,9 @@ impl Client {
         let mut backoff = Backoff::new(options.backoff_min, options.backoff_max);
         let (mut last, mut redirects, mut retries) = (None, 0, 0);
         loop {
-            *stage = Stage::Connecting(last.take());
+            progress.stage = Stage::Connecting(last.take());
             let server = only.cloned().unwrap_or_else(|| servers.current());
-            let error = match self.attempt(&server, message, call, stage).await {
+            let error = match self.attempt(&server, message, call, progress).await {
                 Ok(answer) => return Ok(answer),
                 Err(error) => error,
             };
@@ -310,7 +308,7 @@ impl Client {
                 servers.leave(&server);
             }
             let asked = error.pause();
-            *stage = Stage::Waiting(Some(error.clone()));
+            progress.stage = Stage::Waiting(Some(error.clone()));
             tokio::time::sleep(backoff.pause().max(asked)).await;
             last = Some(error);
         }
@@ -323,21 +321,20 @@ impl Client {
         request: &Request,
         message: &Outgoing<'_>,
         call: Call<'_>,
-        stage: &mut Stage,
+        progress: &mut Progress,
     ) -> Option<Result<Answer>> {
         let leader = match request {
             Request::Raw(request) => match request.key() {
-                Some(key) => return self.attempt_in_region(key, request, call, stage).await,
+                Some(key) => return self.attempt_in_region(key, request, call, progress).await,
                 // A batch is atomic, so it goes whole. The leader of its first key involves the other regions.
-                None => self.raw_leader(first_key(request)?, stage).await?.1.into(),
+                None => self.raw_leader(first_key(request)?, progress).await?.1.into(),
             },
             _ => self.leader_for(request)?,
         };
-        match self.attempt(&self.inner.servers.at(&leader), message, call, stage).await {
+        match self.attempt(&self.inner.servers.at(&leader), message, call, progress).await {
             Err(error) if is_busy(&error) => None,
             Err(error) if error.may_repeat() || matches!(error, Error::Redirect { .. }) => {
-                self.inner.leaders.failed(&leader);
-                self.inner.regions.failed(&leader);
+                self.suspect(&leader, progress);
                 None
             }
             result => Some(result),
@@ -350,20 +347,21 @@ impl Client {
         key: &Bytes,
         request: &raw::Request,
         call: Call<'_>,
-        stage: &mut Stage,
+        progress: &mut Progress,
     ) -> Option<Result<Answer>> {
         let Inner { servers, regions, .. } = &*self.inner;
         let mut refused = None;
         for _ in 0..REDIRECTS_MAX {
             // Stop redirecting if the lookup returns the route that was just refused.
-            let way = self.raw_leader(key, stage).await.filter(|way| Some(way) != refused.as_ref());
+            let way =
+                self.raw_leader(key, progress).await.filter(|way| Some(way) != refused.as_ref());
             let (region, leader) = way?;
             let request = Request::InRegion(InRegion { region, request: request.clone() });
-            match self.attempt(&servers.at(&leader), &request.into(), call, stage).await {
+            match self.attempt(&servers.at(&leader), &request.into(), call, progress).await {
                 Err(Error::Region { refusal, .. }) => regions.refused(key, &leader, *refusal),
                 Err(error) if is_busy(&error) => return None,
                 Err(error) if error.may_repeat() => {
-                    regions.failed(&leader);
+                    self.suspect(&leader, progress);
                     return None;
                 }
                 result => return Some(result),
@@ -374,11 +372,15 @@ impl Client {
     }
 
     /// Returns the region of a raw key and the address of its leader, which are looked up if need be.
-    async fn raw_leader(&self, key: &Bytes, stage: &mut Stage) -> Option<(NamedRegion, String)> {
+    async fn raw_leader(
+        &self,
+        key: &Bytes,
+        progress: &mut Progress,
+    ) -> Option<(NamedRegion, String)> {
         if let Some(known) = self.inner.regions.of_key(key) {
             return Some(known);
         }
-        *stage = Stage::Waiting(None);
+        progress.stage = Stage::Waiting(None);
         self.learn_region(key).await?;
         self.inner.regions.of_key(key)
     }
@@ -393,8 +395,8 @@ impl Client {
         let locate = Request::Admin(admin::Request::Locate { key: key.clone() });
         let call = Call { writes: false, timeout: self.timeout(), server: None };
         // The caller's request has not been sent, whatever becomes of this one.
-        let stage = &mut Stage::Waiting(None);
-        match self.attempt(&server, &locate.into(), call, stage).await.ok()?.response {
+        let progress = &mut Progress::new();
+        match self.attempt(&server, &locate.into(), call, progress).await.ok()?.response {
             Response::Admin(admin::Response::Located(located)) => regions.located(located),
             _ => return None,
         }
@@ -408,19 +410,20 @@ impl Client {
         server: &Arc<Server>,
         message: &Outgoing<'_>,
         Call { writes, server: only, .. }: Call<'_>,
-        stage: &mut Stage,
+        progress: &mut Progress,
     ) -> Result<Answer> {
+        progress.ask(server);
         let connection = self.inner.connection(server).await?;
-        *stage = Stage::Waiting(None);
+        progress.stage = Stage::Waiting(None);
         if let Message::Request(Request::Scheduler(scheduler::Request::Timestamps { .. })) =
             &message.message
         {
             self.inner.check_cluster(&connection, &server.address).await?;
         }
         let slot = connection.slot().await;
-        *stage = Stage::Sent(Arc::clone(server));
+        progress.stage = Stage::Sent;
         if let Message::Request(Request::TxnRead(_) | Request::TxnWrite(_)) = &message.message
-            && connection.cluster.get().is_some_and(|it| Some(it) == self.inner.cluster.get())
+            && self.inner.is_own_cluster(&connection)
         {
             connection.report_issued(self.inner.timestamps.newest());
         }
@@ -432,7 +435,9 @@ impl Client {
             let silent = |_| Error::Unfinished { cause: Cause::Deadline { timeout } };
             tokio::time::timeout(timeout, call).await.map_err(silent)?
         };
-        outcome.map_err(|failure| error(failure, &server.address, writes))
+        let answer = outcome.map_err(|failure| error(failure, &server.address, writes))?;
+        server.count_response();
+        Ok(answer)
     }
 
     /// Returns the error for an invalid response to an idempotent request.
@@ -450,6 +455,11 @@ impl Inner {
             self.cluster.get_or_init(|| *cluster);
         }
         Ok(connection)
+    }
+
+    /// Whether a server has named the cluster of this client.
+    fn is_own_cluster(&self, connection: &Connection) -> bool {
+        connection.cluster.get().is_some_and(|it| Some(it) == self.cluster.get())
     }
 
     /// Refuses the scheduler of another cluster: with its timestamps, reads would miss commits.
@@ -514,21 +524,6 @@ fn error(failure: Failure, address: &str, writes: bool) -> Error {
         }
         Failure::Lost { cause: Cause::Server(error), .. } => Error::from_server(error),
         Failure::Lost { cause, .. } => Error::Unfinished { cause },
-    }
-}
-
-/// The error of a request whose time ran out at `stage`.
-fn expired(stage: Stage, server: &Server, writes: bool, timeout: Duration) -> Error {
-    match stage {
-        Stage::Connecting(Some(error)) | Stage::Waiting(Some(error)) => error,
-        Stage::Connecting(None) => Error::Unreachable {
-            address: server.address.clone(),
-            source: Arc::new(io::ErrorKind::TimedOut.into()),
-        },
-        Stage::Sent(_) if writes => Error::Undetermined { cause: Cause::Deadline { timeout } },
-        Stage::Sent(_) | Stage::Waiting(None) => {
-            Error::Unfinished { cause: Cause::Deadline { timeout } }
-        }
     }
 }
 

@@ -19,6 +19,7 @@ use bytes::{Bytes, BytesMut};
 use parking_lot::Mutex;
 use proto::frame::{Frame, FrameDecoder, FrameError, SizeLimits};
 use proto::monitor::{Query, Report};
+use proto::txn::stamped::{Stamped, Unstamped};
 use proto::txn::{Timestamp, pushdown};
 use proto::{Hello, Message, Request, Response, greeting, issued};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -73,6 +74,7 @@ pub(crate) struct Answer {
 enum Received {
     Answer(Answer),
     Report(Report),
+    Stamped(Stamped),
 }
 
 type Outcome = std::result::Result<Received, Failure>;
@@ -196,7 +198,7 @@ impl Slot<'_> {
         };
         match self.exchange(encode).await? {
             Received::Answer(answer) => Ok(answer),
-            Received::Report(_) => Err(mismatch()),
+            _ => Err(mismatch()),
         }
     }
 
@@ -204,7 +206,15 @@ impl Slot<'_> {
     pub(crate) async fn query(self, query: &Query) -> Result<Report, Failure> {
         match self.exchange(|id, limits, out| query.encode(id, limits, out)).await? {
             Received::Report(report) => Ok(report),
-            Received::Answer(_) => Err(mismatch()),
+            _ => Err(mismatch()),
+        }
+    }
+
+    /// The same for a request whose timestamp the store takes.
+    pub(crate) async fn call_unstamped(self, request: &Unstamped) -> Result<Stamped, Failure> {
+        match self.exchange(|id, limits, out| request.encode(id, limits, out)).await? {
+            Received::Stamped(stamped) => Ok(stamped),
+            _ => Err(mismatch()),
         }
     }
 
@@ -400,8 +410,10 @@ async fn read_answers(
                 Ok(None) => break,
                 Ok(Some(frame)) => {
                     let id = frame.id;
-                    let taken = match Report::of_frame(&frame) {
-                        Some(report) => shared.answer(id, Ok(Received::Report(report))),
+                    let of_other_family = (Report::of_frame(&frame).map(Received::Report))
+                        .or_else(|| Stamped::of_frame(&frame).map(Received::Stamped));
+                    let taken = match of_other_family {
+                        Some(received) => shared.answer(id, Ok(received)),
                         None => take(shared, id, Message::decode(&frame).map(|it| (it, frame))),
                     };
                     if let Err(cause) = taken {

@@ -38,6 +38,10 @@ impl OpenTransactions {
         (VersionHold { open: Arc::clone(self), start_ts }, must_report)
     }
 
+    pub(crate) fn len(&self) -> usize {
+        self.0.lock().since.len()
+    }
+
     /// Stops reporting a transaction for which the scheduler no longer waits.
     pub(crate) fn forget(&self, start_ts: Timestamp) {
         self.0.lock().since.remove(&start_ts);

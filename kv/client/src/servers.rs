@@ -4,7 +4,7 @@
 //! the client fails over to the next one, preferring servers that are connected and have not been silent.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 
 use parking_lot::Mutex;
 
@@ -24,6 +24,8 @@ pub(crate) struct Server {
     channels: Vec<Channel>,
     /// Round-robin counter for the channels.
     turn: AtomicUsize,
+    /// Number of requests that it has executed.
+    responses: AtomicU64,
 }
 
 /// All servers.
@@ -43,12 +45,21 @@ struct State {
 impl Server {
     fn new(address: &str, options: &Options) -> Arc<Server> {
         let channels = (0..options.connections).map(|_| Channel::new(options)).collect();
-        Arc::new(Server { address: address.to_owned(), channels, turn: AtomicUsize::new(0) })
+        let (turn, responses) = (AtomicUsize::new(0), AtomicU64::new(0));
+        Arc::new(Server { address: address.to_owned(), channels, turn, responses })
     }
 
     /// Returns the next channel, round-robin.
     pub(crate) fn channel(&self) -> &Channel {
         &self.channels[self.turn.fetch_add(1, Ordering::Relaxed) % self.channels.len()]
+    }
+
+    pub(crate) fn responses(&self) -> u64 {
+        self.responses.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn count_response(&self) {
+        self.responses.fetch_add(1, Ordering::Relaxed);
     }
 
     /// Whether it is a store of a cluster, which locates regions. `false` without a connection.

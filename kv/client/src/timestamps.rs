@@ -34,7 +34,7 @@ pub(crate) struct Timestamps {
     open: Mutex<Arc<Batch>>,
     /// Held while a request is in flight. It has the number of callers of the last one.
     turn: tokio::sync::Mutex<u32>,
-    /// The last timestamp of the last batch.
+    /// The newest timestamp that is known to be issued.
     newest: AtomicU64,
 }
 
@@ -72,7 +72,7 @@ impl Timestamps {
                 }
                 *callers = self.close(&batch);
                 let first = request(*callers).await?;
-                self.newest.store(first.0 + u64::from(*callers - 1), Ordering::Relaxed);
+                self.note(Timestamp(first.0 + u64::from(*callers - 1)));
                 Ok(first)
             };
             let expired = |_| {
@@ -85,6 +85,11 @@ impl Timestamps {
         // Boxed, since it is large and only one caller runs it.
         let first = batch.first.get_or_init(|| Box::pin(ask())).await.clone()?;
         Ok(Timestamp(first.0 + u64::from(place)))
+    }
+
+    /// Records a timestamp that the scheduler has issued.
+    pub(crate) fn note(&self, issued: Timestamp) {
+        self.newest.fetch_max(issued.0, Ordering::Relaxed);
     }
 
     /// Returns the newest timestamp that the scheduler has issued to a caller; zero before the first.

@@ -25,8 +25,10 @@ mod routing;
 mod snapshot;
 
 mod lease;
+mod prewrite;
 mod reads;
 
+mod begin;
 mod commit;
 mod garbage;
 mod large;
@@ -42,7 +44,7 @@ use proto::txn::{Assertion, KeyError, LockInfo, Mutation, Op, Timestamp, Version
 
 use crate::client::Client;
 use crate::error::{Error, Result};
-use locks::{KeepAlive, WAIT_MAX};
+use locks::KeepAlive;
 use reads::Reads;
 use release::Release;
 use snapshot::Extent;
@@ -117,22 +119,6 @@ struct Change {
 }
 
 impl Client {
-    /// Begins a transaction. Requires a cluster with a scheduler, which allocates timestamps.
-    ///
-    /// # Errors
-    /// See [`Error`]; [`Error::Invalid`] without a scheduler.
-    pub async fn begin(&self) -> Result<Transaction> {
-        self.begin_with(TxnOptions::default()).await
-    }
-
-    /// Begins a transaction with options.
-    ///
-    /// # Errors
-    /// As [`Client::begin`].
-    pub async fn begin_with(&self, options: TxnOptions) -> Result<Transaction> {
-        self.transactions().begin_with(options).await
-    }
-
     /// Requests a timestamp from the scheduler. It is later than all that were given out before.
     ///
     /// # Errors
@@ -196,38 +182,6 @@ impl Transactions {
     fn time_since(&self, reading: Option<Duration>) -> Option<Duration> {
         Some(self.cluster.clock()?.saturating_sub(reading?))
     }
-
-    /// See [`Client::begin_with`].
-    ///
-    /// # Errors
-    /// See [`Error`].
-    pub async fn begin_with(&self, options: TxnOptions) -> Result<Transaction> {
-        let begun = self.cluster.clock();
-        let snapshot = self.snapshot(self.timestamp().await?);
-        let (writes, for_update_ts) = (BTreeMap::new(), Timestamp::default());
-        let reads = (options.isolation == Isolation::Serializable).then(Reads::default);
-        let (primary, keep_alive, lock_wait) = (None, None, WAIT_MAX);
-        Ok(Transaction {
-            _versions: self.cluster.hold_versions(snapshot.ts()),
-            options,
-            snapshot,
-            writes,
-            failure: None,
-            maybe_locked: Vec::new(),
-            refused: BTreeSet::new(),
-            yielded: BTreeMap::new(),
-            reads,
-            for_update_ts,
-            primary,
-            keep_alive,
-            lock_wait,
-            allows_memory_locks: false,
-            has_unremembered_locks: false,
-            is_ordered_by_start: false,
-            lease_condition: None,
-            begun,
-        })
-    }
 }
 
 impl Transaction {
@@ -258,7 +212,11 @@ impl Transaction {
     /// # Errors
     /// See [`Error`].
     pub async fn batch_get(&self, keys: &[Bytes]) -> Result<Vec<Option<Bytes>>> {
-        let mut values = self.snapshot.batch_get(keys.iter().cloned()).await?;
+        Ok(self.complete_reads(keys, self.snapshot.batch_get(keys.iter().cloned()).await?))
+    }
+
+    /// Replaces the stored values of keys by its own writes, and adds the others to its read set.
+    fn complete_reads(&self, keys: &[Bytes], mut values: Vec<Option<Bytes>>) -> Vec<Option<Bytes>> {
         for (key, value) in keys.iter().zip(&mut values) {
             if let Some(own) = self.writes.get(key).and_then(Change::value) {
                 *value = own;
@@ -266,7 +224,7 @@ impl Transaction {
                 reads.add(key.clone(), value.clone());
             }
         }
-        Ok(values)
+        values
     }
 
     /// Reads the keys from `start` to before `end`, ascending, at most `limit` of them.

@@ -8,6 +8,7 @@
 //! - [`gate`], [`demands`]: the user of a connection, and the permissions that requests need. [`slow_log`].
 //! - [`console`]: the activity that the console shows, and who may see it.
 //! - [`hub`]: how the Redis clients of all stores reach each other.
+//! - [`stamper`]: timestamps for clients that leave them to the store.
 //! - [`resp`]: the protocol of Redis. [`native`]: ours. [`grpc`]: that of TiKV and PD.
 
 mod connection;
@@ -24,6 +25,7 @@ mod pacer;
 mod resp;
 mod slow_log;
 mod socket;
+mod stamper;
 mod statistics;
 mod stream;
 mod tls;

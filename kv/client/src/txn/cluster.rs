@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use proto::monitor::Query;
+use proto::txn::stamped::{Stamped, Unstamped};
 use proto::txn::{Read, Timestamp, keys};
 use proto::{Request, Response, scheduler};
 use rand::RngExt;
@@ -48,6 +49,15 @@ pub trait Cluster: Send + Sync {
     /// Sends a scan with a [program](proto::txn::pushdown), which may be ignored.
     fn send_with(&self, scan: Read, _program: Bytes) -> Pending<'_, Result<Response>> {
         self.send(Request::TxnRead(scan))
+    }
+
+    /// Sends a request [without its timestamp](proto::txn::stamped) to a store, once. After `None` or an error, the caller
+    /// takes the timestamp itself. Only [`Error::Undetermined`](crate::Error) means that it may have been executed.
+    fn send_unstamped<'a>(
+        &'a self,
+        _request: &'a Unstamped,
+    ) -> Option<Pending<'a, Result<Stamped>>> {
+        None
     }
 
     /// Returns the time on a monotonic clock that runs as fast as the scheduler's. Without one, requests that need the
@@ -112,6 +122,14 @@ impl Cluster for Client {
 
     fn send_with(&self, scan: Read, program: Bytes) -> Pending<'_, Result<Response>> {
         Box::pin(async move { self.send_whole(Request::TxnRead(scan), Some(&program)).await })
+    }
+
+    fn send_unstamped<'a>(
+        &'a self,
+        request: &'a Unstamped,
+    ) -> Option<Pending<'a, Result<Stamped>>> {
+        let store = self.stamping_store(request)?;
+        Some(Box::pin(async move { self.call_unstamped(&store, request).await }))
     }
 
     fn clock(&self) -> Option<Duration> {

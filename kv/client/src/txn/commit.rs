@@ -8,22 +8,16 @@ use proto::txn::{
 };
 
 use super::lease::HeldLease;
-use super::locks::{KeepAlive, LOCK_TTL_MS, Patience, STEP_KEYS, validating};
+use super::locks::{KeepAlive, Patience, STEP_KEYS, validating};
+use super::prewrite::{PREWRITE_BYTES, Prewriter, Prewritten, parts};
 use super::reads::ReadSet;
 use super::requests::{Transactions, failed, unexpected};
 use super::{CommitProtocol, Lease, Transaction};
 use crate::error::{Error, Result};
 
-/// Bytes of keys and values after which a prewrite ends, and another one begins.
-const PREWRITE_BYTES: usize = 256 << 10;
-
 /// Maximum number and bytes of the keys of an asynchronous commit: the lock of the primary key names them all.
 const ASYNC_KEYS: usize = 256;
 const ASYNC_KEY_BYTES: usize = 4 << 10;
-
-/// Milliseconds from the prewrite to the latest commit timestamp that regions may choose. A read at a future timestamp
-/// would otherwise push commits into the future, hiding them from later transactions.
-const MAX_COMMIT_MS: u64 = 2000;
 
 /// Age up to which the start timestamp can stand for the present, in the time to live of locks.
 const YOUNG: Duration = Duration::from_millis(100);
@@ -86,27 +80,14 @@ impl Transaction {
             ..Prewrite::default()
         };
         let is_young = self.is_ordered_by_start && self.age().is_some_and(|age| age < YOUNG);
-        let now = match prewrite.mode {
-            CommitMode::TwoPhase => None,
-            _ if is_young && !self.has_left_snapshot() => Some(start_ts),
-            _ => Some(txns.timestamp().await.map_err(|error| {
-                txns.roll_back_later(keys.clone(), start_ts);
-                error.into_unfinished()
-            })?),
-        };
+        let now = (is_young && !self.has_left_snapshot()).then_some(start_ts);
         let committed = match txns.prewrite(&prewrite, mutations, now, self.lock_wait).await {
             Ok(Prewritten::Committed(commit_ts)) => return Ok(commit_ts),
             Ok(Prewritten::At(commit_ts)) => Ok(commit_ts),
             Ok(Prewritten::Locked) => {
                 txns.commit_primary(&prewrite.primary, start_ts, reads, lease).await
             }
-            // Without a second phase it is not committed.
-            Err(error) if prewrite.mode == CommitMode::TwoPhase || is_final(&error) => {
-                Err(error.into_unfinished())
-            }
-            Err(error) => {
-                txns.decide_failed(start_ts, now.unwrap_or(start_ts), keys.clone(), error).await
-            }
+            Err(error) => Err(error),
         };
         let commit_ts = match committed {
             Ok(commit_ts) => commit_ts,
@@ -121,29 +102,6 @@ impl Transaction {
         txns.finish_later(keys, start_ts, commit_ts);
         Ok(commit_ts)
     }
-}
-
-/// Result of the first phase.
-pub(super) enum Prewritten {
-    /// The keys are locked, and the second phase decides.
-    Locked,
-    /// The transaction is committed at this timestamp, and its keys are still locked.
-    At(Timestamp),
-    /// The transaction is committed, and nothing is left to do.
-    Committed(Timestamp),
-}
-
-/// Divides mutations into the prewrites of a commit in two phases.
-pub(super) fn parts(mut rest: &[Mutation]) -> impl Iterator<Item = &[Mutation]> {
-    std::iter::from_fn(move || {
-        let mut bytes = 0;
-        let is_full = |it: &Mutation| {
-            bytes += it.bytes();
-            bytes >= PREWRITE_BYTES
-        };
-        let len = rest.iter().position(is_full).map_or(rest.len(), |last| last + 1);
-        rest.split_off(..len).filter(|part| !part.is_empty())
-    })
 }
 
 /// Whether a prewrite that failed with this error fails whenever it is repeated, so that the transaction cannot be
@@ -196,7 +154,7 @@ impl Transactions {
     }
 
     /// Locks the keys, starting with the primary, which holds the status of the transaction. `now` may stand for a new
-    /// timestamp.
+    /// timestamp. After any error but [`Error::Undetermined`], the transaction is not committed.
     async fn prewrite(
         &self,
         common: &Prewrite,
@@ -205,53 +163,19 @@ impl Transactions {
         lock_wait: Duration,
     ) -> Result<Prewritten> {
         mutations.sort_by_key(|it| it.key != common.primary);
-        if common.mode != CommitMode::TwoPhase {
-            return self.prewrite_part(common, &mutations, now, lock_wait).await;
-        }
-        for part in parts(&mutations) {
-            self.prewrite_part(common, part, None, lock_wait).await?;
-        }
-        Ok(Prewritten::Locked)
-    }
-
-    /// Prewrites some keys. Unless `common` has a `min_commit_ts`, that is after all transactions committed so far.
-    pub(super) async fn prewrite_part(
-        &self,
-        common: &Prewrite,
-        mutations: &[Mutation],
-        mut now: Option<Timestamp>,
-        lock_wait: Duration,
-    ) -> Result<Prewritten> {
-        let mut patience = Patience::new(Some(common.start_ts)).at_most(lock_wait);
-        loop {
-            let now = match now.take() {
-                Some(now) => now,
-                None => self.timestamp().await?,
-            };
-            let prewrite = Prewrite {
-                mutations: mutations.to_vec(),
-                ttl_ms: LOCK_TTL_MS + common.start_ts.ms_until(now),
-                min_commit_ts: match common.min_commit_ts {
-                    Timestamp(0) => now.next(),
-                    chosen => chosen,
-                },
-                max_commit_ts: common
-                    .max_commit_ts
-                    .into_iter()
-                    .chain([now.after_ms(MAX_COMMIT_MS)])
-                    .min(),
-                ..common.clone()
-            };
-            match self.step(prewrite.into()).await? {
-                Response::Prewritten { commit_ts: Some(commit_ts), .. } => {
-                    return Ok(Prewritten::Committed(commit_ts));
-                }
-                Response::Prewritten { min_commit_ts, .. } => {
-                    return Ok(min_commit_ts.map_or(Prewritten::Locked, Prewritten::At));
-                }
-                Response::Failed(errors) => Box::pin(self.resolve(errors, &mut patience)).await?,
-                _ => return Err(unexpected()),
+        if common.mode == CommitMode::TwoPhase {
+            for part in parts(&mutations) {
+                self.prewrite_part(common, part, lock_wait).await?;
             }
+            return Ok(Prewritten::Locked);
+        }
+        let mut prewriter = Prewriter::new(self, common, mutations, lock_wait);
+        match (prewriter.run(now).await, prewriter.earliest()) {
+            (Err(error), Some(earliest)) if !is_final(&error) => {
+                let keys = prewriter.keys();
+                self.decide_failed(common.start_ts, earliest, keys, error).await.map(Prewritten::At)
+            }
+            (prewritten, _) => prewritten.map_err(Error::into_unfinished),
         }
     }
 

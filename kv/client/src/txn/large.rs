@@ -4,8 +4,8 @@ use bytes::Bytes;
 use futures_util::future::join_all;
 use proto::txn::{Mutation, Op, Prewrite, Timestamp, Write};
 
-use super::commit::parts;
 use super::locks::{KeepAlive, STEP_KEYS, validating};
+use super::prewrite::parts;
 use super::{Lease, Transaction};
 use crate::error::{Error, Result};
 
@@ -76,10 +76,9 @@ impl LargeCommit {
         // The other locks live as long as that of the primary is renewed.
         let (leading, others) = mutations.split_at(is_first.into());
         for batch in [leading, others] {
-            let sent =
-                parts(batch).map(|part| txns.prewrite_part(&common, part, None, txn.lock_wait));
+            let sent = parts(batch).map(|part| txns.prewrite_part(&common, part, txn.lock_wait));
             for prewritten in join_all(sent).await {
-                prewritten.map_err(Error::into_unfinished)?;
+                prewritten?;
             }
         }
         self.state = State::Open;

@@ -105,7 +105,7 @@ impl Transactions {
         self.send(Request::TxnWrite(write)).await
     }
 
-    async fn send(&self, request: Request) -> Result<Response> {
+    pub(super) async fn send(&self, request: Request) -> Result<Response> {
         match self.cluster.send(request).await? {
             AnyResponse::Txn(response) => Ok(response),
             _ => Err(unexpected()),

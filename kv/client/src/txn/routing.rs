@@ -59,7 +59,7 @@ impl Client {
         }
     }
 
-    pub(super) fn leader_of(&self, key: &[u8]) -> Option<Arc<str>> {
+    pub(crate) fn leader_of(&self, key: &[u8]) -> Option<Arc<str>> {
         let key = keys::encode_key(key);
         let (leader, must_look_up) = self.leaders().of_key(&key);
         if must_look_up {

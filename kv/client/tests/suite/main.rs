@@ -15,6 +15,7 @@ mod locking;
 mod raw;
 mod regions;
 mod shell;
+mod stamping;
 mod transactions;
 mod transfer;
 mod wal;

@@ -12,11 +12,14 @@ use tinykv_client::{
     AdminRequest, AdminResponse, Client, EpochInfo, Error, Located, NamedRegion, Options, Refusal,
     RegionLeader, RegionRange, Scan,
 };
+use tokio::time::timeout;
 
 use crate::support::peer::{Dock, Peer, connected, pipes};
 use crate::support::program::Tinykv;
 
 const NAMED: NamedRegion = NamedRegion { id: 7, epoch: EpochInfo { version: 3, conf_ver: 5 } };
+
+const SECOND: Duration = Duration::from_secs(1);
 
 fn range(id: u64) -> RegionRange {
     let (start, end) = (Bytes::from_static(b"d"), Some(Bytes::from_static(b"m")));
@@ -178,8 +181,11 @@ async fn locate(peer: &mut Peer, region: RegionRange, leader: &str) {
 
 /// Connects a client without retries to a store that has regions.
 async fn connected_by_regions() -> (Client, Peer, Dock) {
+    connected_with(Options { retries: 0, ..Options::default() }).await
+}
+
+async fn connected_with(options: Options) -> (Client, Peer, Dock) {
     let (pipes, mut dock) = pipes();
-    let options = Options { retries: 0, ..Options::default() };
     let hello = Hello { has_regions: true, ..Hello::default() };
     let (client, store) = tokio::join!(Client::connect_with(pipes, "store", options), async {
         let mut store = dock.silent().await;
@@ -278,6 +284,39 @@ async fn a_leader_that_lets_a_write_time_out_is_not_asked_again() {
         store.answer(id, Response::Done).await;
     });
     written.unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_leader_that_serves_others_is_not_forgotten_for_one_silent_request() {
+    let (client, mut store, mut dock) = connected_by_regions().await;
+    let raw = client.raw();
+    let (written, mut leader) = tokio::join!(raw.put("k", "1"), async {
+        locate(&mut store, range(7), "leader").await;
+        let mut leader = dock.greeted().await;
+        named(&mut leader).await;
+        assert_eq!(tokio::join!(raw.get("e"), serve(&mut leader, 7, "1")).0.unwrap().unwrap(), "1");
+        leader
+    });
+    assert!(matches!(written, Err(Error::Undetermined { .. })), "{written:?}");
+    let (value, _) = tokio::join!(raw.get("e"), timeout(SECOND, serve(&mut leader, 7, "2")));
+    assert_eq!(value.unwrap().unwrap(), "2");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_leader_whose_greeting_takes_longer_than_a_request_may_is_not_asked_again() {
+    let options = Options { timeout: SECOND, ..Options::default() };
+    let (client, mut store, mut dock) = connected_with(options).await;
+    let raw = client.raw();
+    let (value, _silent) = tokio::join!(raw.get("k"), async {
+        locate(&mut store, range(7), "leader").await;
+        dock.silent().await
+    });
+    assert!(value.unwrap_err().may_repeat());
+    let answer = async {
+        let (id, _) = store.request().await;
+        store.value(id, "1").await;
+    };
+    assert_eq!(tokio::join!(raw.get("k"), timeout(SECOND, answer)).0.unwrap().unwrap(), "1");
 }
 
 #[tokio::test(start_paused = true)]

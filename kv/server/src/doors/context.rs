@@ -14,6 +14,7 @@ use tokio::sync::watch;
 use super::connection::Connections;
 use super::hub::Hub;
 use super::slow_log::SlowLog;
+use super::stamper::Stamper;
 use super::statistics::Statistics;
 use super::user_local::Local;
 use super::user_sync::UserSync;
@@ -58,6 +59,8 @@ pub(crate) struct Context {
     pub(crate) mode: Mode,
     /// The scheduler, in a process that is one.
     pub(crate) scheduling: OnceLock<Scheduling>,
+    /// The source of timestamps for clients, from its first use on.
+    pub(super) stamper: OnceLock<Stamper>,
     pub(crate) halt: Arc<Halt>,
     draining: AtomicBool,
     stopping: AtomicBool,
@@ -93,6 +96,7 @@ impl Context {
             engine,
             mode,
             scheduling: OnceLock::new(),
+            stamper: OnceLock::new(),
             halt,
             draining: AtomicBool::new(false),
             stopping: AtomicBool::new(false),

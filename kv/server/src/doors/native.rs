@@ -15,6 +15,7 @@ use std::sync::Arc;
 use bytes::BytesMut;
 use proto::frame::{Frame, FrameDecoder, FrameError, SizeLimits};
 use proto::monitor::Query;
+use proto::txn::stamped::{Stamped, Unstamped};
 use proto::{Error, ErrorCode, Hello, Message, Response, admin_answer, greeting, issued};
 
 use crate::config::Config;
@@ -23,7 +24,7 @@ use crate::doors::gate::Gate;
 use crate::doors::stream::Stream;
 use crate::doors::tls::refuse_impostor;
 use crate::service::{Mailbox, OutcomeSender, ScanProgram, TaggedOutcome};
-use request::Flight;
+use request::{Finished, Flight};
 
 /// Bytes of answers after which they are written before further requests are executed.
 const FLUSH_BYTES: usize = 256 << 10;
@@ -153,14 +154,19 @@ fn finish(
     limits: SizeLimits,
     output: &mut BytesMut,
 ) {
-    if let Some((id, answer)) = flight.finish(arrived) {
-        flight.count(&answer);
-        if let Message::Response(Response::Admin(response)) = &answer
-            && let Some(reshaped) = admin::reshape(response, flight.expects_json, context)
-        {
-            return answer::write_with(id, limits, output, |out| reshaped.encode(id, limits, out));
+    let Some(Finished { id, answer, stamp }) = flight.finish(arrived) else { return };
+    flight.count(&answer);
+    if let Message::Response(Response::Admin(response)) = &answer
+        && let Some(reshaped) = admin::reshape(response, flight.expects_json, context)
+    {
+        return answer::write_with(id, limits, output, |out| reshaped.encode(id, limits, out));
+    }
+    match (answer, stamp) {
+        (Message::Response(Response::Txn(response)), Some(ts)) => {
+            let stamped = Stamped::new(ts, response);
+            answer::write_with(id, limits, output, |out| stamped.encode(id, limits, out));
         }
-        answer::write(&answer, id, limits, output);
+        (answer, _) => answer::write(&answer, id, limits, output),
     }
 }
 
@@ -196,6 +202,9 @@ fn receive(
     context: &Context,
     limits: &mut SizeLimits,
 ) -> Option<Message> {
+    if let Some(request) = Unstamped::of_frame(frame) {
+        return flight.start_unstamped(request, frame.payload.len(), frame.id);
+    }
     let message = match Message::decode(frame) {
         Ok(message) => message,
         Err(error) => return Some(refuse(&error)),

@@ -131,12 +131,12 @@ impl Mailbox {
         self.submit(op, region, Destination::Tagged(to))
     }
 
-    /// Returns the reply to a request that the node does not see.
+    /// Returns the reply to a request that the node does not see, and that keeps `bytes` while it waits.
     ///
     /// # Errors
     /// `Busy`, if too many requests are in flight.
-    pub(crate) fn reply(&self, to: TaggedReply) -> Result<Reply, RequestError> {
-        let permit = self.service.admission.enter(1, 0)?;
+    pub(crate) fn reply(&self, to: TaggedReply, bytes: usize) -> Result<Reply, RequestError> {
+        let permit = self.service.admission.enter(1, bytes)?;
         Ok(Reply::new(Destination::Tagged(to), false, self.back.clone(), permit))
     }
 

@@ -43,6 +43,7 @@ mod shards;
 mod shared_users;
 mod shutdown;
 mod snapshots;
+mod stamped;
 mod strangers;
 mod tls;
 mod users;

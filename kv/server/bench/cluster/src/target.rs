@@ -105,8 +105,8 @@ async fn native(client: &Client, op: Op, key: Bytes, value: Bytes) -> Result<()>
         Op::Update => CommitProtocol::OnePhase,
         Op::TwoPhase => CommitProtocol::TwoPhase,
     };
-    let mut txn = client.begin_with(TxnOptions { commit, ..TxnOptions::default() }).await?;
-    txn.get(key.clone()).await?;
+    let options = TxnOptions { commit, ..TxnOptions::default() };
+    let (mut txn, _) = client.begin_reading(options, std::slice::from_ref(&key)).await?;
     txn.put(key, value);
     Ok(txn.commit().await.map(drop)?)
 }

@@ -10,14 +10,16 @@ use proto::admin::{Request as AdminRequest, Response as AdminResponse};
 use proto::peer::{Epoch, RegionId};
 use proto::raw::{Request as RawRequest, Response as RawResponse};
 use proto::region::NamedRegion;
-use proto::scheduler::Request as SchedulerRequest;
+use proto::scheduler::{Request as SchedulerRequest, Response as SchedulerResponse};
 use proto::txn::Timestamp;
+use proto::txn::stamped::Unstamped;
 use proto::{Error, ErrorCode, InRegion, Message, Request, Response};
 
 use super::answer::{of_denial, of_error, of_node};
 use crate::doors::context::Context;
 use crate::doors::gate::{Admitted, Gate};
-use crate::service::{Mailbox, OutcomeSender, ScanProgram, Tag, TaggedOutcome, TaggedReply};
+use crate::doors::stamper::Stamper;
+use crate::service::{Mailbox, OutcomeSender, Reply, ScanProgram, Tag, TaggedOutcome, TaggedReply};
 
 /// Operation for a request.
 #[derive(Debug)]
@@ -52,6 +54,23 @@ struct InFlight {
     names_region: bool,
     /// `None` for a request to the scheduler.
     admitted: Option<Admitted>,
+    stamp: Option<Stamp>,
+}
+
+/// State of a request whose timestamp the store takes.
+#[derive(Debug)]
+enum Stamp {
+    Awaited(Box<Unstamped>),
+    Taken(Timestamp),
+}
+
+/// The answer to a request that was in flight.
+pub(super) struct Finished {
+    /// The client's id.
+    pub(super) id: u64,
+    pub(super) answer: Message,
+    /// The timestamp that the store has taken for it.
+    pub(super) stamp: Option<Timestamp>,
 }
 
 impl<'a> Flight<'a> {
@@ -154,6 +173,37 @@ impl<'a> Flight<'a> {
         }
     }
 
+    /// Starts a request whose timestamp the store takes. Returns the answer if it is refused. `bytes` is its size.
+    pub(super) fn start_unstamped(
+        &mut self,
+        request: Unstamped,
+        bytes: usize,
+        id: u64,
+    ) -> Option<Message> {
+        if let Err(denial) = self.gate.authenticate(None) {
+            return Some(of_denial(&denial));
+        }
+        let context = self.context;
+        if !context.config.is_scheduled() {
+            let text = "only a store of a cluster with a scheduler takes timestamps";
+            return Some(Message::Error(Error::reject(ErrorCode::Unsupported, text)));
+        }
+        let stamper = context.stamper.get_or_init(|| Stamper::start(&context.config));
+        self.delegate(id, Some(Stamp::Awaited(Box::new(request))), bytes, |it| stamper.next(it))
+    }
+
+    /// Goes on with such a request. Returns the answer if it is refused.
+    fn resume(&mut self, request: Unstamped, ts: Timestamp, id: u64) -> Option<Message> {
+        self.context.service.driver.timestamp_reported(ts);
+        // If the request is launched, it gets the next tag.
+        let tag = self.next;
+        let refusal = self.start(request.at(ts), None, id);
+        if let Some(launched) = self.requests.get_mut(&tag) {
+            launched.stamp = Some(Stamp::Taken(ts));
+        }
+        refusal
+    }
+
     /// Passes on the client's [report](proto::issued) of a timestamp, if its user may do anything. A false one could hide the
     /// commits of others.
     pub(super) fn timestamp_reported(&self, issued: Timestamp) {
@@ -187,7 +237,8 @@ impl<'a> Flight<'a> {
             Ok(admitted) => Some(admitted),
             Err(denial) => return Some(of_denial(&denial)),
         };
-        let (tag, mut to) = self.record(InFlight { id, names_region: named.is_some(), admitted });
+        let (tag, mut to) =
+            self.record(InFlight { id, names_region: named.is_some(), admitted, stamp: None });
         to.program = program;
         let error: RequestError = self.mailbox.start(op, named.map(region_of), to).err()?;
         self.requests.remove(&tag);
@@ -206,10 +257,21 @@ impl<'a> Flight<'a> {
         if let Some(response) = scheduling.answer_now(&request) {
             return Some(Message::Response(Response::Scheduler(response)));
         }
-        let (tag, to) = self.record(InFlight { id, names_region: false, admitted: None });
-        match self.mailbox.reply(to) {
+        self.delegate(id, None, 0, |reply| scheduling.call(request, reply))
+    }
+
+    /// Records a request as in flight that `serve` answers, and not the node.
+    fn delegate(
+        &mut self,
+        id: u64,
+        stamp: Option<Stamp>,
+        bytes: usize,
+        serve: impl FnOnce(Reply),
+    ) -> Option<Message> {
+        let (tag, to) = self.record(InFlight { id, names_region: false, admitted: None, stamp });
+        match self.mailbox.reply(to, bytes) {
             Ok(reply) => {
-                scheduling.call(request, reply);
+                serve(reply);
                 None
             }
             Err(error) => {
@@ -227,9 +289,9 @@ impl<'a> Flight<'a> {
         (tag, TaggedReply::new(tag, self.arrivals.clone()))
     }
 
-    /// Completes a request. Returns its id and the answer.
-    pub(super) fn finish(&mut self, arrived: TaggedOutcome) -> Option<(u64, Message)> {
-        let InFlight { id, names_region, admitted } = self.requests.remove(&arrived.tag)?;
+    /// Takes the outcome of a request. Returns its answer, unless it has only got its timestamp.
+    pub(super) fn finish(&mut self, arrived: TaggedOutcome) -> Option<Finished> {
+        let InFlight { id, names_region, admitted, stamp } = self.requests.remove(&arrived.tag)?;
         if let Some(admitted) = admitted {
             self.gate.finish(&admitted, &arrived.outcome);
         }
@@ -240,7 +302,17 @@ impl<'a> Flight<'a> {
             },
             Err(error) => Message::Error(of_error(&error, names_region)),
         };
-        Some((id, answer))
+        let (answer, stamp) = match (stamp, answer) {
+            (
+                Some(Stamp::Awaited(request)),
+                Message::Response(Response::Scheduler(SchedulerResponse::Timestamps {
+                    first, ..
+                })),
+            ) => (self.resume(*request, first, id)?, None),
+            (Some(Stamp::Taken(ts)), answer) => (answer, Some(ts)),
+            (_, answer) => (answer, None),
+        };
+        Some(Finished { id, answer, stamp })
     }
 
     /// Counts an answer.
