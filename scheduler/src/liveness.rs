@@ -30,6 +30,7 @@ struct Signs {
     leaderless: BTreeSet<RegionId>,
     damaged: BTreeSet<RegionId>,
     reserve_bytes: u64,
+    has_slow_disk: bool,
 }
 
 impl Liveness {
@@ -50,6 +51,7 @@ impl Liveness {
             leaderless: pulse.leaderless.into_iter().collect(),
             damaged: pulse.damaged.into_iter().collect(),
             reserve_bytes: pulse.reserve_bytes,
+            has_slow_disk: pulse.has_slow_disk,
         };
         self.by_store.insert(pulse.store, signs);
     }
@@ -80,6 +82,11 @@ impl Liveness {
     /// Returns the free bytes below which a store calls itself short of space; 0 if it has not said.
     pub(crate) fn reserve_bytes(&self, store: StoreId) -> u64 {
         self.by_store.get(&store).map_or(0, |it| it.reserve_bytes)
+    }
+
+    /// Whether a store has reported that its disk is too slow for a leader, and is not silent since.
+    pub(crate) fn has_slow_disk(&self, store: StoreId) -> bool {
+        !self.is_silent(store) && self.by_store.get(&store).is_some_and(|it| it.has_slow_disk)
     }
 
     /// Whether a store has reported that its data of a region is damaged.

@@ -233,6 +233,10 @@ impl<R> Raft<R> {
         room.reserve_on(room.disk().0)
     }
 
+    pub(crate) fn has_slow_disk(&self) -> bool {
+        self.maintenance.has_slow_disk(&self.router, self.store())
+    }
+
     pub(crate) fn take_busy_regions(&mut self) -> BTreeMap<RegionId, u64> {
         self.router.heat().take_commands()
     }

@@ -289,6 +289,12 @@ impl<R> Node<R> {
         }
     }
 
+    /// Whether a store of a raft cluster should lead nothing, since its log is slow while that of another store is not.
+    #[must_use]
+    pub fn has_slow_disk(&self) -> bool {
+        matches!(self, Node::Raft(raft) if raft.has_slow_disk())
+    }
+
     /// Sets the bytes of the disk that the engine keeps free. A store of a cluster that is short of space admits no
     /// transaction into them: a committed entry that the engine refuses would hold up the removals behind it.
     pub fn set_engine_margin(&mut self, bytes: u64) {

@@ -40,6 +40,8 @@ pub(crate) enum LinkChange {
 #[derive(Debug, Default)]
 pub(crate) struct Links {
     is_on: bool,
+    /// Whether the heartbeats say that this store's log is slow.
+    pub(crate) is_slow: bool,
     /// The connected stores.
     links: BTreeMap<StoreId, Link>,
     /// Ticks between two heartbeats.
@@ -62,6 +64,8 @@ struct Link {
     commits: ByRegion<Commit>,
     /// Tick until which readers on the other store may be waiting for commit indexes.
     eager_until: u64,
+    /// Whether the last heartbeat said that the other store's log is slow.
+    is_slow: bool,
 }
 
 impl Links {
@@ -91,6 +95,18 @@ impl Links {
         self.state(store) == LinkState::Up
     }
 
+    /// Whether a store is heard and has not called its log slow, or has no links to say so.
+    pub(crate) fn is_prompt(&self, store: StoreId) -> bool {
+        self.state(store) != LinkState::Down && !self.links.get(&store).is_some_and(|it| it.is_slow)
+    }
+
+    /// Records what a heartbeat says about the log of its sender.
+    pub(crate) fn heard_speed(&mut self, from: StoreId, is_slow: bool) {
+        if let Some(link) = self.links.get_mut(&from) {
+            link.is_slow = is_slow;
+        }
+    }
+
     /// Records a connection to a store. A second connection to it changes nothing.
     pub(crate) fn connected(&mut self, store: StoreId, is_announced: bool) {
         if !self.is_on || self.links.contains_key(&store) {
@@ -98,8 +114,9 @@ impl Links {
         }
         let state = if is_announced { LinkState::Down } else { LinkState::Absent };
         let commits = ByRegion::default();
-        let mut link = Link { state, heard: None, down_since: None, commits, eager_until: 0 };
-        self.out.extend(is_announced.then(|| (store, link.heartbeat(false))));
+        let mut link =
+            Link { state, heard: None, down_since: None, commits, eager_until: 0, is_slow: false };
+        self.out.extend(is_announced.then(|| (store, link.heartbeat(false, self.is_slow))));
         self.links.insert(store, link);
     }
 
@@ -115,7 +132,7 @@ impl Links {
         link.heard = Some(now);
         if !was_heard {
             // The other store need not wait for the next interval.
-            self.out.push((from, link.heartbeat(true)));
+            self.out.push((from, link.heartbeat(true, self.is_slow)));
         }
         match (link.state, hears) {
             (LinkState::Down, true) => {
@@ -137,7 +154,7 @@ impl Links {
                 changes.push((*store, link.go_down(now)));
             }
             if now.is_multiple_of(self.interval) {
-                self.out.push((*store, link.heartbeat(hears)));
+                self.out.push((*store, link.heartbeat(hears, self.is_slow)));
             }
         }
         changes
@@ -177,7 +194,7 @@ impl Links {
     pub(crate) fn take(&mut self, now: u64) -> Vec<(StoreId, LinkMessage)> {
         for (store, link) in self.links.iter_mut().filter(|(_, link)| link.is_awaited(now)) {
             let hears = link.is_heard(now, self.patience);
-            self.out.push((*store, link.heartbeat(hears)));
+            self.out.push((*store, link.heartbeat(hears, self.is_slow)));
         }
         std::mem::take(&mut self.out)
     }
@@ -192,11 +209,11 @@ impl Link {
         now < self.eager_until && !self.commits.is_empty()
     }
 
-    fn heartbeat(&mut self, hears: bool) -> LinkMessage {
+    fn heartbeat(&mut self, hears: bool, is_slow: bool) -> LinkMessage {
         let mut commits: Vec<Commit> = self.commits.drain().map(|(_, commit)| commit).collect();
         self.commits.shrink_to(commits.len());
         commits.sort_unstable_by_key(|(follower, _)| follower.region);
-        LinkMessage::Heartbeat { hears, commits }
+        LinkMessage::Heartbeat { hears, commits, is_slow }
     }
 
     fn go_down(&mut self, now: u64) -> LinkChange {

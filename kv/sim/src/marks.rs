@@ -177,6 +177,7 @@ pub const PRODUCT: &[&str] = &[
     "a store of a cluster stops",
     "a store reaches a leader through another store",
     "a store that stands alone stops",
+    "a store with a slow disk asks another one to lead",
     "a store without room asks another one to lead",
     "a value that cannot be read is overwritten",
     "a write fails in its regions, in one for certain",

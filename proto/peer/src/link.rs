@@ -35,6 +35,9 @@ pub enum LinkMessage {
         hears: bool,
         /// Commit indexes for followers on the receiver.
         commits: Vec<Commit>,
+        /// Whether the sender's log is written slowly, so that it should lead nothing.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        is_slow: bool,
     },
     /// Request to confirm that the sender still leads regions, for reads (Raft thesis, section 6.4).
     #[serde(rename = "c")]

@@ -30,6 +30,8 @@ pub struct Pulse {
     pub commands: Vec<(RegionId, u64)>,
     /// The free bytes below which it is short of space; 0 if unknown.
     pub reserve_bytes: u64,
+    /// Whether it should lead nothing, since its log is slower than that of other stores.
+    pub has_slow_disk: bool,
 }
 
 impl Pulse {
@@ -47,7 +49,7 @@ impl Pulse {
 pub enum Verdict {
     /// All keys are served, and have all their replicas.
     Healthy,
-    /// All keys are served, but a replica is missing or damaged, or a disk is nearly full.
+    /// All keys are served, but a replica is missing or damaged, or a disk is nearly full or slow.
     Degraded,
     /// Some keys are not served.
     Unavailable,

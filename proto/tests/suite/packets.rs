@@ -73,7 +73,7 @@ proptest! {
 #[test]
 fn an_older_store_refuses_the_new_packets_and_reads_the_others() {
     let commits = vec![(Follower::new(RegionId(1), NodeId(2), Term(3)), Index(4))];
-    let link = Packet::Link(LinkMessage::Heartbeat { hears: true, commits });
+    let link = Packet::Link(LinkMessage::Heartbeat { hears: true, commits, is_slow: true });
     assert_eq!(Packet::decode(&encoded(&link)).ok().as_ref(), Some(&link));
     assert!(matches!(StoreMessage::decode(&encoded(&link)), Err(StoreMessageError::Version(5))));
     let message = StoreMessage::Locate { keys: vec![Bytes::from("k")] };

@@ -59,6 +59,8 @@ impl Leadership {
         let is_short =
             |store: &StoreId| self.stores.get(*store).is_short && !silent.contains(store);
         let short: BTreeSet<StoreId> = members.iter().copied().filter(is_short).collect();
+        let slow: BTreeSet<StoreId> =
+            members.iter().copied().filter(|store| self.liveness.has_slow_disk(*store)).collect();
         let mut survey = Survey::new(self, silent);
         let mut health = Health::default();
         if !state.is_founded {
@@ -89,6 +91,8 @@ impl Leadership {
             (Verdict::Degraded, format!("replicas of {lacking} are missing"))
         } else if !short.is_empty() {
             (Verdict::Degraded, "writes may be refused".to_owned())
+        } else if !slow.is_empty() {
+            (Verdict::Degraded, "writes may be delayed".to_owned())
         } else {
             let stores = count((members.len() - survey.silent.len()) as u64, "store");
             (Verdict::Healthy, format!("{regions} on {stores}, with all replicas"))
@@ -102,6 +106,7 @@ impl Leadership {
             name(&survey.unknown, "not registered"),
             name(&survey.damaged, "holding damaged data"),
             name(&short, "short of disk space"),
+            name(&slow, "slow to write to disk"),
             (stores < replicas)
                 .then(|| format!("{} cannot hold {replicas} replicas", count(stores, "store"))),
             health.gc_stall.as_ref().map(|cause| format!("garbage collection is stalled: {cause}")),

@@ -30,6 +30,8 @@ pub(crate) struct Row {
     pub(crate) evicts_leaders: bool,
     /// Whether it gives up its leaderships for lack of disk space.
     is_short: bool,
+    /// Whether it gives them up since its disk is slow.
+    is_slow: bool,
     place: Place,
     /// Free bytes beyond those that it must keep; negative if it has less. Planned peers count as written, and those that
     /// leave make up for a shortage.
@@ -51,7 +53,7 @@ pub(crate) struct Row {
 impl Row {
     /// Whether it may lead more regions.
     pub(crate) fn takes_leaders(&self) -> bool {
-        self.is_serving() && !self.evicts_leaders && !self.is_short
+        self.is_serving() && !self.evicts_leaders && !self.is_short && !self.is_slow
     }
 
     /// Whether it can accept a peer of size `bytes`.
@@ -135,6 +137,7 @@ impl<'a> Cluster<'a> {
                 is_heard: store.is_heard(config, now_ms),
                 evicts_leaders: record.evicts_leaders,
                 is_short: store.is_short,
+                is_slow: liveness.has_slow_disk(*id),
                 place: places.of(*id),
                 room_bytes: if store.is_short { room_bytes.min(-1) } else { room_bytes },
                 slack_bytes: signed(kept_bytes / 2),

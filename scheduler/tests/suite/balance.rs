@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
+use proto::monitor::{Pulse, Query};
 use proto::peer::{Epoch, Peer, Region, RegionId, StoreId};
 use proto::scheduler::{Action, Config, Heartbeat, RegionReport};
 use rand::rngs::SmallRng;
@@ -267,11 +268,28 @@ fn nothing_goes_back_and_forth() {
 /// It would refuse writes until it has handed the region back.
 #[test]
 fn a_store_that_is_short_of_space_gets_no_leaders() {
+    assert_gets_no_leaders(|shell, store| {
+        shell.heartbeat(Heartbeat { store, is_short: true, ..Heartbeat::default() });
+    });
+}
+
+#[test]
+fn a_store_with_a_slow_disk_gets_no_leaders() {
+    assert_gets_no_leaders(|shell, store| {
+        let mut pulse = Pulse::new(shell.status().cluster, store);
+        pulse.has_slow_disk = true;
+        shell.scheduler.query(Query::Pulse(pulse)).unwrap();
+    });
+}
+
+/// Lets the second of three stores report something, while the first one leads all regions.
+fn assert_gets_no_leaders(report: impl FnOnce(&mut Shell, StoreId)) {
     let mut shell = Shell::new(Options::default(), 1);
     let stores = [10, 11, 12].map(|nonce| shell.register(nonce, &[]).store);
     for store in stores {
-        shell.heartbeat(Heartbeat { store, is_short: store == stores[1], ..Heartbeat::default() });
+        shell.heartbeat(Heartbeat { store, ..Heartbeat::default() });
     }
+    report(&mut shell, stores[1]);
     let bounds: [&[u8]; 3] = [b"", b"m", b""];
     for (id, range) in [100, 200].into_iter().zip(bounds.windows(2)) {
         let region = Region {

@@ -95,6 +95,18 @@ fn a_replica_with_damaged_data_does_not_count() {
 }
 
 #[test]
+fn a_store_with_a_slow_disk_is_named() {
+    let (mut world, ids) = cluster();
+    let mut pulse = Pulse::new(world.shell.status().cluster, ids[1]);
+    pulse.has_slow_disk = true;
+    world.shell.scheduler.query(Query::Pulse(pulse)).unwrap();
+    assert_eq!(
+        said(&mut world),
+        "degraded: writes may be delayed; store 2 is slow to write to disk"
+    );
+}
+
+#[test]
 fn a_replica_on_a_store_that_is_not_registered_is_named() {
     let (mut world, ids) = cluster();
     let mut report = world.regions.values().last().unwrap().report.clone();

@@ -3,6 +3,7 @@
 //! | part | keeps |
 //! |---|---|
 //! | [`space`] | the disk from filling up, and the log short |
+//! | [`slow_disk`] | leaders away from a log that is slow |
 //! | [`sweeps`] | expired keys and abandoned holds from piling up |
 //! | [`growth`] | the sizes of the led regions known, and within their limit |
 //! | [`scheduling`] | the scheduler informed, and takes its steps |
@@ -15,6 +16,7 @@ mod consistency;
 pub(super) mod damage;
 mod growth;
 mod scheduling;
+mod slow_disk;
 mod space;
 mod sweeps;
 
@@ -30,6 +32,7 @@ use wal::GroupId;
 use self::consistency::Turns;
 use self::growth::Growth;
 use self::scheduling::Scheduling;
+use self::slow_disk::SlowDisk;
 use self::space::Space;
 use self::sweeps::Sweeps;
 use super::ClusterOptions;
@@ -55,6 +58,7 @@ pub(super) struct Parts<'a, R> {
 pub(super) struct Maintenance {
     engine: Arc<dyn Engine>,
     space: Space,
+    slow_disk: SlowDisk,
     sweeps: Sweeps,
     growth: Growth,
     /// `None` without a scheduler.
@@ -66,6 +70,7 @@ impl Maintenance {
     pub(super) fn new(engine: &Arc<dyn Engine>, options: &ClusterOptions) -> Maintenance {
         Maintenance {
             space: Space::new(Room::new(options.reserve_bytes, options.election_ticks)),
+            slow_disk: SlowDisk::default(),
             engine: Arc::clone(engine),
             sweeps: Sweeps::new(Arc::clone(engine)),
             growth: Growth::new(Arc::clone(engine), options.scheduled),
@@ -82,11 +87,17 @@ impl Maintenance {
         self.space.room_mut()
     }
 
+    /// Whether the log is slow here, but not on all other stores.
+    pub(super) fn has_slow_disk<R>(&self, router: &Router<R>, regions: &Regions) -> bool {
+        self.slow_disk.is_slow() && router.stores().connected().any(|it| regions.is_prompt(it))
+    }
+
     /// Begins the work that is due at this tick.
     pub(super) fn tick<R>(&mut self, parts: &mut Parts<'_, R>) {
         self.space.tick(parts);
         damage::tick(parts, &*self.engine);
         let shortage = self.room().shortage();
+        self.slow_disk.tick(parts, shortage == Some(Shortage::Full));
         if shortage != Some(Shortage::Full) {
             self.sweeps.tick(parts);
         }

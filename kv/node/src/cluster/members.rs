@@ -25,15 +25,18 @@ pub(super) fn successors(regions: &Regions, stores: &Stores, id: RegionId) -> Ve
     peers.filter(may_lead).copied().collect()
 }
 
-/// Starts a transfer of a led region's leadership to a connected voter: `turn` chooses which.
-/// Returns whether there is one.
+/// Starts a transfer of a led region's leadership to a connected voter, if possible one with a prompt log: `turn`
+/// chooses which. Returns whether there is one.
 pub(super) fn transfer_away(
     regions: &mut Regions,
     stores: &Stores,
     (id, turn): (RegionId, usize),
     notices: &mut Vec<Notice>,
 ) -> bool {
-    let targets = successors(regions, stores, id);
+    let mut targets = successors(regions, stores, id);
+    if targets.iter().any(|it| regions.is_prompt(it.store)) {
+        targets.retain(|it| regions.is_prompt(it.store));
+    }
     let Some(target) = targets.get(turn % targets.len().max(1)) else { return false };
     let started = regions.transfer_leader(id, target.id);
     started.map_err(|error| notices.push(Notice::NotHandedOver(id, error.to_string()))).is_ok()

@@ -30,6 +30,7 @@ mod reports;
 mod room;
 mod series;
 mod shards;
+mod slow_disk;
 mod trials;
 mod vouching;
 mod wide;

@@ -9,7 +9,8 @@ use bytes::Bytes;
 use engine::{Engine, Memory};
 use node::format::encode_key;
 use node::{
-    ClusterOptions, Node, Op, RawMachine, ReadDone, ReadTask, RegionLimits, Report, Request, Work,
+    ClusterOptions, LogWrite, Node, Op, RawMachine, ReadDone, ReadTask, RegionLimits, Report,
+    Request, Work,
 };
 use proto::link::LinkMessage;
 use proto::outcome::{Outcome, Time};
@@ -44,6 +45,20 @@ struct Store {
     fs: MemFs,
     wal: Wal<LogEntry>,
     applier: Applier<RawMachine>,
+    /// While its log stalls, the writes that wait.
+    stalled: Option<Vec<LogWrite>>,
+}
+
+impl Store {
+    fn write(&mut self, log: LogWrite) {
+        if let Some(waiting) = &mut self.stalled {
+            return waiting.push(log);
+        }
+        for batch in log.batches {
+            self.wal.write(batch, Durability::Synced).unwrap();
+        }
+        self.node.report(Report::Persisted(log.number));
+    }
 }
 
 /// Three stores with some regions on all of them.
@@ -153,7 +168,10 @@ impl Cluster {
             (1..=regions).for_each(|id| raft.bootstrap(region(id, regions)).unwrap());
             let options =
                 ClusterOptions { election_ticks: 10, scheduled, ..ClusterOptions::default() };
-            (store, Store { node: Node::raft(raft, engine, options), fs, wal, applier })
+            (
+                store,
+                Store { node: Node::raft(raft, engine, options), fs, wal, applier, stalled: None },
+            )
         };
         let mut cluster = Cluster {
             stores: STORES.map(open).into(),
@@ -197,6 +215,17 @@ impl Cluster {
                 self.node(store).announced(StoreId(other), stores.contains(&other));
             }
         }
+    }
+
+    /// Holds back the writes of a store's log.
+    pub fn stall_log(&mut self, store: u64) {
+        self.stores.get_mut(&store).unwrap().stalled.get_or_insert_default();
+    }
+
+    /// Carries out those writes, and later ones at once.
+    pub fn resume_log(&mut self, store: u64) {
+        let it = self.stores.get_mut(&store).unwrap();
+        it.stalled.take().into_iter().flatten().for_each(|log| it.write(log));
     }
 
     /// Divides the regions of every store into shards.
@@ -318,12 +347,7 @@ impl Cluster {
                     _ => {}
                 }
             }
-            if let Some(log) = ready.log {
-                for batch in log.batches {
-                    it.wal.write(batch, Durability::Synced).unwrap();
-                }
-                it.node.report(Report::Persisted(log.number));
-            }
+            ready.log.into_iter().for_each(|log| it.write(log));
             let done = it.applier.run(ready.tasks).unwrap();
             it.node.report(Report::Applied(done));
             for chunk in ready.chunks {

@@ -66,7 +66,8 @@ impl<M: StateMachine> Store<M> {
     /// Handles a link message of another store. A stale or invalid one changes nothing.
     pub fn step_link(&mut self, from: StoreId, message: LinkMessage) {
         match message {
-            LinkMessage::Heartbeat { hears, commits } => {
+            LinkMessage::Heartbeat { hears, commits, is_slow } => {
+                self.links.heard_speed(from, is_slow);
                 if let Some(change) = self.links.heard(from, hears, self.tick) {
                     self.link_changed(from, change);
                 }
@@ -80,6 +81,18 @@ impl<M: StateMachine> Store<M> {
             }
             _ => self.metrics.messages_refused += 1,
         }
+    }
+
+    /// Sets whether the heartbeats of links say that this store's log is slow.
+    pub fn announce_slow(&mut self, is_slow: bool) {
+        self.links.is_slow = is_slow;
+    }
+
+    /// Whether nothing speaks against another store as a leader: its link is not down, and it has not
+    /// [announced](Store::announce_slow) a slow log.
+    #[must_use]
+    pub fn is_prompt(&self, store: StoreId) -> bool {
+        self.links.is_prompt(store)
     }
 
     /// Reports that readers on a store wait for their regions to be applied, so that commit indexes are not deferred.

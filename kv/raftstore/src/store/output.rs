@@ -26,6 +26,12 @@ impl<M: StateMachine> Store<M> {
             || self.links.has_messages(self.tick)
     }
 
+    /// Returns the number of the oldest log write that is not [persisted](Store::persisted).
+    #[must_use]
+    pub fn oldest_write(&self) -> Option<u64> {
+        self.writes.front().map(|write| write.number)
+    }
+
     /// Returns the number up to which all log writes have ended.
     fn durable(&self) -> u64 {
         self.writes.front().map_or(self.number, |write| write.number - 1)

@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
 use client::Client;
@@ -37,6 +37,7 @@ pub(super) struct Vitals {
     /// The commands of busy ones since the last pulse.
     commands: Mutex<BTreeMap<RegionId, u64>>,
     reserve_bytes: AtomicU64,
+    has_slow_disk: AtomicBool,
 }
 
 impl Vitals {
@@ -62,6 +63,11 @@ impl Vitals {
             *self.commands.lock().entry(region).or_default() += count;
         }
         self.reserve_bytes.store(node.disk_reserve(), Relaxed);
+    }
+
+    /// Records whether the disk is slow. Returns whether that has changed.
+    pub(super) fn set_slow_disk(&self, is_slow: bool) -> bool {
+        self.has_slow_disk.swap(is_slow, Relaxed) != is_slow
     }
 
     fn overdue(&self) -> Vec<RegionId> {
@@ -128,6 +134,7 @@ impl Pulses {
         let commands = std::mem::take(&mut *self.vitals.commands.lock());
         pulse.commands = commands.into_iter().take(REGIONS_MAX).collect();
         pulse.reserve_bytes = self.vitals.reserve_bytes.load(Relaxed);
+        pulse.has_slow_disk = self.vitals.has_slow_disk.load(Relaxed);
         pulse
     }
 }

@@ -276,11 +276,12 @@ fn digest_whole(message: &PeerMessage) -> u64 {
 /// A link message in few words.
 pub(super) fn describe_link(message: &LinkMessage) -> String {
     match message {
-        LinkMessage::Heartbeat { hears, commits } => {
+        LinkMessage::Heartbeat { hears, commits, is_slow } => {
             let commits =
                 commits.iter().map(|(it, index)| format!(", r{} commit {index}", it.region));
             let deaf = if *hears { "" } else { ", does not hear" };
-            format!("link heartbeat{deaf}{}", commits.collect::<String>())
+            let slow = if *is_slow { ", slow disk" } else { "" };
+            format!("link heartbeat{deaf}{slow}{}", commits.collect::<String>())
         }
         LinkMessage::Confirm { round, claims } => {
             format!("confirm round {}: {} regions", *round as u32, claims.len())

@@ -92,3 +92,16 @@ pub(super) fn tell(notice: Notice, folder: &Path) {
         }
     }
 }
+
+/// Records and logs that the disk has become slow, or has recovered.
+pub(super) fn tell_disk_speed(is_slow: bool, events: &Events) {
+    let message = match is_slow {
+        true => "the disk is slower than those of other stores, which lead instead where they can",
+        false => "the disk is no longer slower than those of other stores",
+    };
+    events.record(EventKind::Disk, None, message.to_owned());
+    match is_slow {
+        true => log::warn!("{message}"),
+        false => log::info!("{message}"),
+    }
+}

@@ -233,6 +233,10 @@ impl RaftThread {
         }
         self.next_tick += self.parts.tick * due;
         self.parts.vitals.update(&mut self.parts.node);
+        let is_slow = self.parts.node.has_slow_disk();
+        if self.parts.vitals.set_slow_disk(is_slow) {
+            notices::tell_disk_speed(is_slow, &self.parts.server_metrics.events);
+        }
         self.is_stuck = self.is_full();
         self.chunk_credit = self.parts.snapshot_tick_bytes;
         self.read_chunks();
