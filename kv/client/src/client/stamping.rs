@@ -16,6 +16,9 @@ use crate::error::{Cause, Error, Result};
 /// Number of open transactions from which the client takes its own timestamps.
 const CROWD: usize = 8;
 
+/// Maximum number of keys. A larger request gains little, and may outlast its single attempt.
+const KEYS_MAX: usize = 256;
+
 /// Time without the shortcut after a failure. The store may be of an earlier release, or cut off from the scheduler.
 const PAUSE: Duration = Duration::from_secs(10);
 
@@ -27,7 +30,7 @@ impl Client {
     /// Returns the store that should take the timestamp of a request: the one that leads all its keys.
     pub(crate) fn stamping_store(&self, request: &Unstamped) -> Option<Arc<str>> {
         let is_paused = self.inner.stamping_pause.0.lock().is_some_and(|end| Instant::now() < end);
-        if is_paused || self.inner.open.len() >= CROWD {
+        if is_paused || self.inner.open.len() >= CROWD || request.keys().count() > KEYS_MAX {
             return None;
         }
         let mut leaders = request.keys().map(|key| self.leader_of(key));
