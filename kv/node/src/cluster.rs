@@ -50,7 +50,7 @@ use proto::outcome::{Failure, RequestError, Response, Shortage, Time};
 use proto::peer::{RegionId, StoreId};
 use proto::store::StoreMessage;
 use proto::txn::Timestamp;
-use raftstore::{Alarm, Answer, Done, Metrics, RegionStatus, Store};
+use raftstore::{Alarm, Answer, Metrics, RegionStatus, Store};
 
 use self::admin::Admin;
 use self::announcer::Announcer;
@@ -335,12 +335,7 @@ impl<R> Raft<R> {
         match report {
             Report::Persisted(number) => self.store_mut().persisted(number),
             Report::Applied(done) => {
-                self.maintenance.room_mut().progressed();
-                for done in &done {
-                    if let Done::Applied(applied) = done {
-                        self.maintenance.applied(applied.region, applied.written());
-                    }
-                }
+                self.maintenance.applied(&done);
                 self.shards.applied(done);
             }
             Report::ApplyStalled => {
@@ -464,6 +459,9 @@ impl<R> Raft<R> {
                 batches: ready.logs,
                 must_sync: ready.must_sync,
             });
+        }
+        if !ready.tasks.is_empty() {
+            self.maintenance.applies();
         }
         (self.out.tasks, self.out.chunks) = (ready.tasks, ready.chunks);
         for region in ready.region_changes {

@@ -289,7 +289,7 @@ impl<R> Node<R> {
         }
     }
 
-    /// Whether a store of a raft cluster should lead nothing, since its log is slow while that of another store is not.
+    /// Whether a store of a raft cluster should lead nothing, since its disk is slow while that of another store is not.
     #[must_use]
     pub fn has_slow_disk(&self) -> bool {
         matches!(self, Node::Raft(raft) if raft.has_slow_disk())

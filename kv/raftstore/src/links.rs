@@ -40,7 +40,7 @@ pub(crate) enum LinkChange {
 #[derive(Debug, Default)]
 pub(crate) struct Links {
     is_on: bool,
-    /// Whether the heartbeats say that this store's log is slow.
+    /// Whether the heartbeats say that this store's disk is slow.
     pub(crate) is_slow: bool,
     /// The connected stores.
     links: BTreeMap<StoreId, Link>,
@@ -64,7 +64,7 @@ struct Link {
     commits: ByRegion<Commit>,
     /// Tick until which readers on the other store may be waiting for commit indexes.
     eager_until: u64,
-    /// Whether the last heartbeat said that the other store's log is slow.
+    /// Whether the last heartbeat said that the other store's disk is slow.
     is_slow: bool,
 }
 
@@ -95,12 +95,12 @@ impl Links {
         self.state(store) == LinkState::Up
     }
 
-    /// Whether a store is heard and has not called its log slow, or has no links to say so.
+    /// Whether a store is heard and has not called its disk slow, or has no links to say so.
     pub(crate) fn is_prompt(&self, store: StoreId) -> bool {
         self.state(store) != LinkState::Down && !self.links.get(&store).is_some_and(|it| it.is_slow)
     }
 
-    /// Records what a heartbeat says about the log of its sender.
+    /// Records what a heartbeat says about the disk of its sender.
     pub(crate) fn heard_speed(&mut self, from: StoreId, is_slow: bool) {
         if let Some(link) = self.links.get_mut(&from) {
             link.is_slow = is_slow;

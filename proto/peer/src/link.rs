@@ -35,7 +35,7 @@ pub enum LinkMessage {
         hears: bool,
         /// Commit indexes for followers on the receiver.
         commits: Vec<Commit>,
-        /// Whether the sender's log is written slowly, so that it should lead nothing.
+        /// Whether the sender's disk is slow, so that it should lead nothing.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         is_slow: bool,
     },

@@ -30,7 +30,7 @@ pub struct Pulse {
     pub commands: Vec<(RegionId, u64)>,
     /// The free bytes below which it is short of space; 0 if unknown.
     pub reserve_bytes: u64,
-    /// Whether it should lead nothing, since its log is slower than that of other stores.
+    /// Whether it should lead nothing, since its disk is slower than that of other stores.
     pub has_slow_disk: bool,
 }
 

@@ -3,7 +3,7 @@
 //! | part | keeps |
 //! |---|---|
 //! | [`space`] | the disk from filling up, and the log short |
-//! | [`slow_disk`] | leaders away from a log that is slow |
+//! | [`slow_disk`] | leaders away from a disk that is slow |
 //! | [`sweeps`] | expired keys and abandoned holds from piling up |
 //! | [`growth`] | the sizes of the led regions known, and within their limit |
 //! | [`scheduling`] | the scheduler informed, and takes its steps |
@@ -26,7 +26,7 @@ use engine::Engine;
 use proto::outcome::Shortage;
 use proto::peer::RegionId;
 use proto::scheduler::Response;
-use raftstore::Written;
+use raftstore::Done;
 use wal::GroupId;
 
 use self::consistency::Turns;
@@ -87,7 +87,7 @@ impl Maintenance {
         self.space.room_mut()
     }
 
-    /// Whether the log is slow here, but not on all other stores.
+    /// Whether the disk is slow here, but not on all other stores.
     pub(super) fn has_slow_disk<R>(&self, router: &Router<R>, regions: &Regions) -> bool {
         self.slow_disk.is_slow() && router.stores().connected().any(|it| regions.is_prompt(it))
     }
@@ -153,9 +153,20 @@ impl Maintenance {
         self.space.logged(parts, bytes);
     }
 
-    /// Records the writes of applied entries.
-    pub(super) fn applied(&mut self, region: RegionId, written: Written) {
-        self.growth.wrote(region, written);
+    /// Records that the applier is given tasks.
+    pub(super) fn applies(&mut self) {
+        self.slow_disk.applies();
+    }
+
+    /// Records a report of the applier, with the writes of its entries.
+    pub(super) fn applied<T>(&mut self, done: &[Done<T>]) {
+        self.room_mut().progressed();
+        self.slow_disk.applied();
+        for done in done {
+            if let Done::Applied(applied) = done {
+                self.growth.wrote(applied.region, applied.written());
+            }
+        }
     }
 
     pub(super) fn room_measured<R>(&mut self, parts: &mut Parts<'_, R>, report: RoomReport) {

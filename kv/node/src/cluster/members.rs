@@ -25,7 +25,7 @@ pub(super) fn successors(regions: &Regions, stores: &Stores, id: RegionId) -> Ve
     peers.filter(may_lead).copied().collect()
 }
 
-/// Starts a transfer of a led region's leadership to a connected voter, if possible one with a prompt log: `turn`
+/// Starts a transfer of a led region's leadership to a connected voter, if possible one with a prompt disk: `turn`
 /// chooses which. Returns whether there is one.
 pub(super) fn transfer_away(
     regions: &mut Regions,

@@ -1,4 +1,4 @@
-//! A store whose log is slow does not hold up the regions that others can lead.
+//! A store whose disk is slow does not hold up the regions that others can lead.
 
 use engine::Cf;
 use proto::outcome::Time;
@@ -9,14 +9,19 @@ use crate::cluster::{Cluster, STORES, key};
 
 const REGIONS: u64 = 6;
 
+/// The ways in which the disk of a store stalls.
+type Stall = fn(&mut Cluster, u64);
+const STALLS: [Stall; 2] = [Cluster::stall_log, Cluster::stall_applier];
+
 /// A cluster whose ticks take 100 ms, and whose regions store 1 leads.
 struct World {
     cluster: Cluster,
     now_ms: u64,
+    stall: Stall,
 }
 
 impl World {
-    fn new() -> World {
+    fn new(stall: Stall) -> World {
         let mut cluster = Cluster::open(REGIONS, ReadMode::Quorum, None);
         cluster.link(&STORES);
         cluster.ticks(40);
@@ -26,7 +31,7 @@ impl World {
             }
         }
         cluster.ticks(2);
-        let world = World { cluster, now_ms: 0 };
+        let world = World { cluster, now_ms: 0, stall };
         assert_eq!(world.led_by(1), REGIONS);
         world
     }
@@ -44,7 +49,7 @@ impl World {
     /// Writes at each of some ticks. The disks of `slow` end their writes only at every `write_ticks`-th one.
     fn run(&mut self, ticks: u64, slow: &[u64], write_ticks: u64) {
         for tick in 1..=ticks {
-            slow.iter().for_each(|store| self.cluster.stall_log(*store));
+            slow.iter().for_each(|store| (self.stall)(&mut self.cluster, *store));
             self.put(2, 1 + tick % REGIONS);
             self.now_ms += 100;
             for store in STORES {
@@ -52,7 +57,7 @@ impl World {
             }
             self.cluster.tick();
             if tick % write_ticks == 0 {
-                slow.iter().for_each(|store| self.cluster.resume_log(*store));
+                slow.iter().for_each(|store| self.cluster.resume(*store));
             }
         }
     }
@@ -60,7 +65,11 @@ impl World {
 
 #[test]
 fn a_stalled_leader_is_replaced_and_its_clients_are_served() {
-    let mut world = World::new();
+    STALLS.into_iter().for_each(replace_stalled_leader);
+}
+
+fn replace_stalled_leader(stall: Stall) {
+    let mut world = World::new(stall);
     world.run(8, &[1], u64::MAX);
     assert_eq!(world.led_by(1), REGIONS, "a short stall moves nothing");
     let waiting = world.put(1, 3);
@@ -84,15 +93,26 @@ fn a_stalled_leader_is_replaced_and_its_clients_are_served() {
 fn leaders_move_only_to_a_quorum_of_faster_disks() {
     for (slow, write_ticks, led) in [
         (&[1][..], 1, [6, 0, 0]),
-        (&[1], 3, [0, 3, 3]),
-        (&[1, 2], 3, [6, 0, 0]),
-        (&[1, 2, 3], 3, [6, 0, 0]),
+        (&[1], 5, [0, 3, 3]),
+        (&[1, 2], 5, [6, 0, 0]),
+        (&[1, 2, 3], 5, [6, 0, 0]),
         (&[1, 2, 3], 30, [6, 0, 0]),
     ] {
-        let mut world = World::new();
-        world.run(90, slow, write_ticks);
-        assert_eq!(STORES.map(|store| world.led_by(store)), led, "{slow:?} {write_ticks}");
-        let stands_out = write_ticks > 1 && slow.len() < STORES.len();
-        assert_eq!(world.cluster.node(1).has_slow_disk(), stands_out, "{slow:?} {write_ticks}");
+        for stall in STALLS {
+            let mut world = World::new(stall);
+            world.run(90, slow, write_ticks);
+            assert_eq!(STORES.map(|store| world.led_by(store)), led, "{slow:?} {write_ticks}");
+            let stands_out = write_ticks > 1 && slow.len() < STORES.len();
+            assert_eq!(world.cluster.node(1).has_slow_disk(), stands_out, "{slow:?} {write_ticks}");
+        }
     }
+}
+
+#[test]
+fn the_last_store_to_recover_from_a_common_stall_keeps_its_leaders() {
+    let mut world = World::new(Cluster::stall_log);
+    world.run(4, &[1], u64::MAX);
+    world.run(30, &STORES, 30);
+    world.run(120, &[], 1);
+    assert_eq!(world.led_by(1), REGIONS);
 }

@@ -18,7 +18,7 @@ use proto::peer::{Epoch, Peer, PeerBody, Region, RegionId, StoreId};
 use proto::scheduler::{self, Timestamp};
 use proto::store::StoreMessage;
 use raft::{Body, ReadMode};
-use raftstore::{Applier, Config, LogEntry, LogRead, Sharding};
+use raftstore::{Applier, Config, LogEntry, LogRead, Sharding, Task};
 use wal::{Durability, MemFs, Wal};
 
 /// Limits of a cluster with a scheduler whose regions never split.
@@ -47,6 +47,8 @@ struct Store {
     applier: Applier<RawMachine>,
     /// While its log stalls, the writes that wait.
     stalled: Option<Vec<LogWrite>>,
+    /// While its applier stalls, the tasks that wait.
+    unapplied: Option<Vec<Task<RawMachine>>>,
 }
 
 impl Store {
@@ -58,6 +60,13 @@ impl Store {
             self.wal.write(batch, Durability::Synced).unwrap();
         }
         self.node.report(Report::Persisted(log.number));
+    }
+
+    fn apply(&mut self, tasks: Vec<Task<RawMachine>>) {
+        match &mut self.unapplied {
+            Some(waiting) => waiting.extend(tasks),
+            None => self.node.report(Report::Applied(self.applier.run(tasks).unwrap())),
+        }
     }
 }
 
@@ -170,7 +179,14 @@ impl Cluster {
                 ClusterOptions { election_ticks: 10, scheduled, ..ClusterOptions::default() };
             (
                 store,
-                Store { node: Node::raft(raft, engine, options), fs, wal, applier, stalled: None },
+                Store {
+                    node: Node::raft(raft, engine, options),
+                    fs,
+                    wal,
+                    applier,
+                    stalled: None,
+                    unapplied: None,
+                },
             )
         };
         let mut cluster = Cluster {
@@ -222,10 +238,16 @@ impl Cluster {
         self.stores.get_mut(&store).unwrap().stalled.get_or_insert_default();
     }
 
-    /// Carries out those writes, and later ones at once.
-    pub fn resume_log(&mut self, store: u64) {
+    /// Holds back the tasks of its applier.
+    pub fn stall_applier(&mut self, store: u64) {
+        self.stores.get_mut(&store).unwrap().unapplied.get_or_insert_default();
+    }
+
+    /// Carries out those writes and tasks, and later ones at once.
+    pub fn resume(&mut self, store: u64) {
         let it = self.stores.get_mut(&store).unwrap();
         it.stalled.take().into_iter().flatten().for_each(|log| it.write(log));
+        it.unapplied.take().into_iter().for_each(|tasks| it.apply(tasks));
     }
 
     /// Divides the regions of every store into shards.
@@ -348,8 +370,7 @@ impl Cluster {
                 }
             }
             ready.log.into_iter().for_each(|log| it.write(log));
-            let done = it.applier.run(ready.tasks).unwrap();
-            it.node.report(Report::Applied(done));
+            it.apply(ready.tasks);
             for chunk in ready.chunks {
                 it.node.report(Report::ChunkRead(chunk.run()));
             }

@@ -83,13 +83,13 @@ impl<M: StateMachine> Store<M> {
         }
     }
 
-    /// Sets whether the heartbeats of links say that this store's log is slow.
+    /// Sets whether the heartbeats of links say that this store's disk is slow.
     pub fn announce_slow(&mut self, is_slow: bool) {
         self.links.is_slow = is_slow;
     }
 
     /// Whether nothing speaks against another store as a leader: its link is not down, and it has not
-    /// [announced](Store::announce_slow) a slow log.
+    /// [announced](Store::announce_slow) a slow disk.
     #[must_use]
     pub fn is_prompt(&self, store: StoreId) -> bool {
         self.links.is_prompt(store)
