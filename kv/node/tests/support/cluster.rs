@@ -177,17 +177,8 @@ impl Cluster {
             (1..=regions).for_each(|id| raft.bootstrap(region(id, regions)).unwrap());
             let options =
                 ClusterOptions { election_ticks: 10, scheduled, ..ClusterOptions::default() };
-            (
-                store,
-                Store {
-                    node: Node::raft(raft, engine, options),
-                    fs,
-                    wal,
-                    applier,
-                    stalled: None,
-                    unapplied: None,
-                },
-            )
+            let node = Node::raft(raft, engine, options);
+            (store, Store { node, fs, wal, applier, stalled: None, unapplied: None })
         };
         let mut cluster = Cluster {
             stores: STORES.map(open).into(),

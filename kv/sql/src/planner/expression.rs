@@ -129,25 +129,24 @@ impl Planner<'_> {
                 })
             }
             ast::Expr::Cast(operand, ty) => self.cast(operand, ty),
-            ast::Expr::Call(not)
-                if let ("not", [ast::Expr::Any(comparison, operand, query)]) =
-                    (&*not.name, &not.arguments[..]) =>
-            {
-                call("not", vec![self.any(*comparison, operand, query, true)?])
-            }
-            // Whether a key serves `NOT IN` depends on the values.
-            ast::Expr::Call(not)
-                if let ("not", [ast::Expr::In(_, list)]) = (&*not.name, &not.arguments[..])
-                    && list.len() > 1 =>
-            {
-                self.with_constants(|it| it.call(not))
-            }
+            ast::Expr::Call(not) if not.name == "not" => self.negation(not),
             ast::Expr::Call(call) => self.call(call),
             ast::Expr::Subquery(query) => self.scalar_subquery(query),
             ast::Expr::Exists(query) => self.exists(query),
             ast::Expr::Any(comparison, operand, query) => {
                 self.any(*comparison, operand, query, false)
             }
+        }
+    }
+
+    fn negation(&mut self, not: &ast::Call) -> Result<Expr> {
+        match &not.arguments[..] {
+            [ast::Expr::Any(comparison, operand, query)] => {
+                call("not", vec![self.any(*comparison, operand, query, true)?])
+            }
+            // Whether a key serves `NOT IN` depends on the values.
+            [ast::Expr::In(_, list)] if list.len() > 1 => self.with_constants(|it| it.call(not)),
+            _ => self.call(not),
         }
     }
 
