@@ -111,8 +111,8 @@ fn leaders_move_only_to_a_quorum_of_faster_disks() {
 #[test]
 fn the_last_store_to_recover_from_a_common_stall_keeps_its_leaders() {
     let mut world = World::new(Cluster::stall_log);
-    world.run(4, &[1], u64::MAX);
     world.run(30, &STORES, 30);
+    world.run(15, &[1], 15);
     world.run(120, &[], 1);
     assert_eq!(world.led_by(1), REGIONS);
 }
