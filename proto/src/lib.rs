@@ -29,6 +29,7 @@ mod credentials;
 pub mod doors;
 pub mod dynamo;
 pub mod error;
+mod family;
 pub mod frame;
 pub mod greeting;
 pub mod issued;

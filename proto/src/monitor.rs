@@ -10,11 +10,10 @@ mod users;
 use std::collections::BTreeMap;
 
 use bytes::BytesMut;
-use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use crate::frame::{self, Frame, FrameError, Kind, SizeLimits};
-use crate::message::{encode_payload, read_whole};
+use crate::family::Family;
+use crate::frame::{Frame, FrameError, Kind, SizeLimits};
 
 pub use activity::{BackupNote, Sample, SlowRequest, Statement};
 pub use health::{Health, Pulse, Ranges, Verdict};
@@ -77,14 +76,7 @@ pub enum Report {
     Users(UserList),
 }
 
-#[derive(Serialize, Deserialize)]
-enum Family<T> {
-    #[serde(rename = "m")]
-    Monitor(T),
-}
-
-/// The first bytes of the family in MessagePack: a map of one entry with the key `m`.
-const PREFIX: &[u8] = b"\x81\xa1m";
+const FAMILY: Family = Family(b"\x81\xa1m");
 
 impl Query {
     /// Appends it to `out` as request `id`.
@@ -97,14 +89,13 @@ impl Query {
         limits: SizeLimits,
         out: &mut BytesMut,
     ) -> Result<(), FrameError> {
-        let family = Family::Monitor(self);
-        frame::encode_cut(Kind::Request, id, limits, out, |out| encode_payload(&family, out))
+        FAMILY.encode((Kind::Request, self), id, limits, out)
     }
 
     /// Decodes a frame; `None` if it holds anything but a known query.
     #[must_use]
     pub fn of_frame(frame: &Frame) -> Option<Query> {
-        decode(frame, Kind::Request)
+        FAMILY.decode(frame, Kind::Request)
     }
 }
 
@@ -119,20 +110,12 @@ impl Report {
         limits: SizeLimits,
         out: &mut BytesMut,
     ) -> Result<(), FrameError> {
-        let family = Family::Monitor(self);
-        frame::encode_cut(Kind::Response, id, limits, out, |out| encode_payload(&family, out))
+        FAMILY.encode((Kind::Response, self), id, limits, out)
     }
 
     /// Decodes a frame; `None` if it holds anything but a known report.
     #[must_use]
     pub fn of_frame(frame: &Frame) -> Option<Report> {
-        decode(frame, Kind::Response)
+        FAMILY.decode(frame, Kind::Response)
     }
-}
-
-fn decode<T: DeserializeOwned>(frame: &Frame, kind: Kind) -> Option<T> {
-    if frame.kind != kind || !frame.payload.starts_with(PREFIX) {
-        return None;
-    }
-    read_whole(&frame.payload).ok().map(|Family::Monitor(content)| content)
 }

@@ -10,13 +10,12 @@
 //! [`ErrorCode::Unsupported`](crate::ErrorCode).
 
 use bytes::{Bytes, BytesMut};
-use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use super::{Mutation, Prewrite, Read, ReadPoint, Response, Timestamp};
 use crate::Request;
-use crate::frame::{self, Frame, FrameError, Kind, SizeLimits};
-use crate::message::{encode_payload, read_whole};
+use crate::family::Family;
+use crate::frame::{Frame, FrameError, Kind, SizeLimits};
 
 /// A request of a transaction that lacks a new timestamp.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -48,14 +47,7 @@ pub struct Stamped {
     pub response: Response,
 }
 
-#[derive(Serialize, Deserialize)]
-enum Family<T> {
-    #[serde(rename = "ts")]
-    Stamped(T),
-}
-
-/// The first bytes of the family in MessagePack: a map of one entry with the key `ts`.
-const PREFIX: &[u8] = b"\x81\xa2ts";
+const FAMILY: Family = Family(b"\x81\xa2ts");
 
 impl Unstamped {
     /// Returns the complete request for a new timestamp.
@@ -97,14 +89,13 @@ impl Unstamped {
         limits: SizeLimits,
         out: &mut BytesMut,
     ) -> Result<(), FrameError> {
-        let family = Family::Stamped(self);
-        frame::encode_cut(Kind::Request, id, limits, out, |out| encode_payload(&family, out))
+        FAMILY.encode((Kind::Request, self), id, limits, out)
     }
 
     /// Decodes a frame; `None` if it holds anything but a known request of this family.
     #[must_use]
     pub fn of_frame(frame: &Frame) -> Option<Unstamped> {
-        decode(frame, Kind::Request)
+        FAMILY.decode(frame, Kind::Request)
     }
 }
 
@@ -125,22 +116,14 @@ impl Stamped {
         limits: SizeLimits,
         out: &mut BytesMut,
     ) -> Result<(), FrameError> {
-        let family = Family::Stamped(self);
-        frame::encode_cut(Kind::Response, id, limits, out, |out| encode_payload(&family, out))
+        FAMILY.encode((Kind::Response, self), id, limits, out)
     }
 
     /// Decodes a frame; `None` if it holds anything but a response of this family.
     #[must_use]
     pub fn of_frame(frame: &Frame) -> Option<Stamped> {
-        decode(frame, Kind::Response)
+        FAMILY.decode(frame, Kind::Response)
     }
-}
-
-fn decode<T: DeserializeOwned>(frame: &Frame, kind: Kind) -> Option<T> {
-    if frame.kind != kind || !frame.payload.starts_with(PREFIX) {
-        return None;
-    }
-    read_whole(&frame.payload).ok().map(|Family::Stamped(content)| content)
 }
 
 #[cfg(test)]
