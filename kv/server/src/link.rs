@@ -11,6 +11,8 @@ use proto::scheduler::{Request, Response};
 use proto::{Action, ErrorCode, Hello, Message};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
+use crate::config::Config;
+
 /// Maximum time for one attempt.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -53,9 +55,11 @@ impl Link {
         Link { addresses, named: None, place: 0, options, cluster: 0, connection: None }
     }
 
-    /// Refuses schedulers of other clusters. A scheduler keeps its cluster, so each connection is checked once.
-    pub(crate) fn of_cluster(self, cluster: u64) -> Link {
-        Link { cluster, ..self }
+    /// Returns the link of a registered store, which refuses schedulers of other clusters. A scheduler keeps its cluster, so
+    /// each connection is checked once.
+    pub(crate) fn of_store(config: &Config) -> Link {
+        let any = Link::new(config.scheduler.0.clone(), config.client_options());
+        Link { cluster: config.cluster_id, ..any }
     }
 
     /// Sends a request, to each scheduler in turn until one answers that leads.

@@ -460,10 +460,6 @@ fn damage(fs: &MemFs, engine: &Bitcask, key: &str) -> NonZeroU32 {
     place.segment
 }
 
-fn maintain(engine: &Bitcask) {
-    merge_all(engine);
-}
-
 #[test]
 fn a_postponed_segment_is_not_read_unless_it_is_damaged_or_space_is_short() {
     for (merge_below_bytes, is_damaged) in [(0, false), (0, true), (u64::MAX, false)] {
@@ -479,7 +475,7 @@ fn a_postponed_segment_is_not_read_unless_it_is_damaged_or_space_is_short() {
         let is_merged = || engine.shared.segments.load().get(first.id).is_none();
         let is_urgent = is_damaged || merge_below_bytes > 0;
         assert_eq!((first.hinted.load(Ordering::Relaxed), is_merged()), (is_urgent, is_urgent));
-        maintain(&engine);
+        merge_all(&engine);
         assert!(is_merged());
         assert_eq!(get(&engine, "kept").as_deref(), Some("value"));
     }
@@ -520,7 +516,7 @@ fn damage_that_was_noticed_keeps_no_folder_from_opening() {
     put(&engine, "later", "value");
     damage(&fs, &engine, "lost");
     assert!(engine.get(Cf::Default, b"lost").is_err());
-    maintain(&engine);
+    merge_all(&engine);
     drop(engine);
     for _ in 0..2 {
         let engine = start(&fs).unwrap();
@@ -547,7 +543,7 @@ fn a_merge_goes_past_damage_that_nobody_needs() {
     batch.delete_range(Cf::Default, Range::new("cut", "cuu")).put(Cf::Default, "kept", "value");
     engine.write(batch, Durability::Always).unwrap();
     fill(&engine, 1);
-    maintain(&engine);
+    merge_all(&engine);
     let segment = damage(&fs, &engine, "lost");
     assert!(engine.merge().is_err(), "a merge loses no value that somebody may salvage");
     assert!(engine.shared.segments.load().get(segment).is_some());

@@ -34,7 +34,7 @@ impl<M: StateMachine> Store<M> {
 
     /// Returns the number up to which all log writes have ended.
     fn durable(&self) -> u64 {
-        self.writes.front().map_or(self.number, |write| write.number - 1)
+        self.oldest_write().map_or(self.number, |number| number - 1)
     }
 
     /// Empties the log of a region in the next write, for a new peer.

@@ -25,8 +25,7 @@ pub(super) struct Stamper {
 impl Stamper {
     /// Starts it on the calling runtime.
     pub(super) fn start(config: &Config) -> Stamper {
-        let link = Link::new(config.scheduler.0.clone(), config.client_options())
-            .of_cluster(config.cluster_id);
+        let link = Link::of_store(config);
         let (callers, waiting) = mpsc::unbounded_channel();
         tokio::spawn(serve(link, waiting));
         Stamper { callers }

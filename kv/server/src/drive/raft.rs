@@ -95,8 +95,7 @@ fn report(
     vitals: &Arc<Vitals>,
     halt: &Arc<Halt>,
 ) -> impl Future<Output = ()> + Send + use<> {
-    let link = Link::new(config.scheduler.0.clone(), config.client_options())
-        .of_cluster(config.cluster_id);
+    let link = Link::of_store(config);
     // The doors may open before the task runs, and ask which stores there are.
     let roster = Roster::load(&config.path).unwrap_or_default();
     roster.others.iter().for_each(|(store, address)| peers.meet(*store, address));

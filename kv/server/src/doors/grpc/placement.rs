@@ -45,9 +45,7 @@ impl Placement {
 
     /// Returns the scheduler of this store's cluster.
     pub(super) fn remote(context: Arc<Context>, activity: Arc<Activity>) -> Placement {
-        let config = &context.config;
-        let link = Link::new(config.scheduler.0.clone(), config.client_options())
-            .of_cluster(config.cluster_id);
+        let link = Link::of_store(&context.config);
         let state = Arc::new(State { link: Some(Mutex::new(link)), ..State::default() });
         Placement { context, activity, state }
     }
