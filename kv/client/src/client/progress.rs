@@ -14,13 +14,13 @@ pub(super) struct Progress {
     asked: Option<(Arc<Server>, u64)>,
 }
 
-/// What a request waits for.
+/// The step at which a request is waiting.
 pub(super) enum Stage {
-    /// A connection; with the last failure, if there was one.
+    /// It waits for a connection. Holds the last failure, if there was one.
     Connecting(Option<Error>),
-    /// An in-flight slot, or the end of a pause before a retry.
+    /// It waits for an in-flight slot, or backs off before a retry.
     Waiting(Option<Error>),
-    /// Its response.
+    /// It waits for its response.
     Sent,
 }
 

@@ -13,7 +13,7 @@ use tinykv_client::{
 
 use crate::support::local_cluster::{Process, Stores};
 
-/// What becomes of a request that leaves its timestamp to the store.
+/// The simulated outcome of an [`Unstamped`] request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Fate {
     Answered,
