@@ -94,11 +94,23 @@ impl Planner {
         }
         if self.round.is_multiple_of(BALANCE_ROUNDS) {
             if cluster.config.balance_regions {
+                // One at a time: a store reports freed space late, so more would leave than have to.
                 space::relieve(cluster, &mut self.held);
-                size::balance(cluster, &mut self.held);
+                self.balance_data(cluster);
             }
             if cluster.config.balance_leaders {
                 leaders::balance(cluster, &mut self.led, self.hot);
+            }
+        }
+    }
+
+    /// Plans as many moves as the stores may copy at a time. A pass plans one for each source, so sources take turns.
+    fn balance_data(&mut self, cluster: &mut Cluster<'_>) {
+        for _ in 0..cluster.config.snapshots_per_store {
+            let planned = cluster.plan_count();
+            size::balance(cluster, &mut self.held);
+            if cluster.plan_count() == planned {
+                return;
             }
         }
     }

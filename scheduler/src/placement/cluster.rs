@@ -309,6 +309,10 @@ impl<'a> Cluster<'a> {
         self.plans.push(Plan { region, reason, steps });
     }
 
+    pub(crate) fn plan_count(&self) -> usize {
+        self.plans.len()
+    }
+
     pub(crate) fn into_plans(self) -> Vec<Plan> {
         self.plans
     }

@@ -88,6 +88,20 @@ fn a_new_store_takes_its_share() {
 }
 
 #[test]
+fn many_new_stores_are_filled_as_fast_as_the_old_ones_may_send() {
+    let mut world = World::new(Config::default(), 1);
+    world.heartbeat_ms = 1000;
+    let stores: Vec<StoreId> = (0..3).map(|_| world.add_store(&[])).collect();
+    let places = (0..900).map(|at| (at..at + 3).map(|it| stores[it % 3]).collect());
+    world.fill(&places.collect::<Vec<_>>(), |_| MIB);
+    world.run(10_000);
+    let new: Vec<StoreId> = (0..9).map(|_| world.add_store(&[])).collect();
+    world.run(60_000);
+    let peers: Vec<usize> = new.iter().map(|store| world.stores[store].peers).collect();
+    assert!(peers.iter().all(|it| (99..=101).contains(it)), "each region moves once: {peers:?}");
+}
+
+#[test]
 fn a_transfer_of_the_lead_does_not_keep_a_region_from_a_new_store() {
     let mut world = World::new(Config::default(), 1);
     let stores: Vec<StoreId> = (0..3).map(|_| world.add_store(&[])).collect();
