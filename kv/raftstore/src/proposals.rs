@@ -195,6 +195,12 @@ impl<L> Proposals<L> {
         self.len -= failed.len() - before;
     }
 
+    /// Lets the deadline of some proposed commands pass.
+    pub(crate) fn end_waits(&mut self, is_over: impl Fn(u64) -> bool) {
+        let tags = self.proposed.iter_mut().flat_map(|it| &mut it.tags).flatten();
+        tags.filter(|it| is_over(it.tag)).for_each(|it| it.deadline = 0);
+    }
+
     /// Fails all commands: queued ones with the error, proposed ones as undetermined.
     pub(crate) fn give_up(
         &mut self,

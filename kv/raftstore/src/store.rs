@@ -261,6 +261,14 @@ impl<M: StateMachine> Store<M> {
         }
     }
 
+    /// Stops waiting for the proposed commands of a region whose tags pass a test. Unless they are applied first, the next
+    /// tick answers them as [undetermined](RegionError::Undetermined).
+    pub fn end_waits(&mut self, region: RegionId, is_over: impl Fn(u64) -> bool) {
+        if let Some(peer) = self.peers.get_mut(&region) {
+            peer.proposals.end_waits(is_over);
+        }
+    }
+
     /// Requests a linearizable read. Its tag comes in [`Ready::reads`] once the engine may be read, or
     /// in [`Ready::answers`] with an error.
     pub fn read(

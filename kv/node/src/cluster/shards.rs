@@ -13,12 +13,14 @@
 //! A step of a transaction needs no entry if it changes nothing ([`trials`]), and none at first if it takes pessimistic
 //! locks ([`deferred_locks`]). A read of several regions relies on [`recent_writes`], and may delay writes by [`pins`].
 //!
-//! The shards do not route. Whatever they cannot execute comes back as an [`Event`], and each job comes back once.
+//! The shards do not route. Whatever they cannot execute comes back as an [`Event`], and each job comes back once. That
+//! includes what a [`deposed`] leader cannot finish in time.
 
 mod collected;
 mod commit_ts;
 mod confirmed;
 mod deferred_locks;
+mod deposed;
 mod hold_queue;
 mod key_index;
 mod lock_queue;
@@ -45,6 +47,7 @@ use raft::Index;
 use raftstore::{Answer, Done, KeySpan, PermittedRead, Proposal, Store};
 
 use self::commit_ts::CommitTimestamps;
+use self::deposed::Deposed;
 use self::hold_queue::{HoldQueue, Waiter};
 use self::pins::Pins;
 use self::reads::{Reads, listed_keys};
@@ -103,6 +106,7 @@ pub(super) struct Shards<R> {
     writes: Writes<R>,
     reads: Reads<R>,
     pins: Pins<R>,
+    deposed: Deposed,
 }
 
 /// The state that writes and reads both need.
@@ -133,7 +137,8 @@ impl<R> Shards<R> {
             events: Vec::new(),
             removals: Listener::default(),
         };
-        Shards { core, writes: Writes::default(), reads: Reads::default(), pins: Pins::default() }
+        let (pins, deposed) = (Pins::default(), Deposed::default());
+        Shards { core, writes: Writes::default(), reads: Reads::default(), pins, deposed }
     }
 
     pub(super) fn report_removals(&mut self, listener: Listener) {
@@ -332,6 +337,11 @@ impl<R> Shards<R> {
             self.reads.release(core, region, is_permitted);
         }
         self.reads.tick(core);
+        let overdue = self.deposed.take_overdue(core.now.ticks);
+        if !overdue.is_empty() {
+            self.reads.hand_back(core, &overdue);
+            self.writes.end_waits(core, &overdue);
+        }
     }
 
     pub(super) fn has_ready(&self) -> bool {
@@ -385,6 +395,7 @@ impl<R> Shards<R> {
         for region in &ready.leader_changes {
             self.reads.release(core, *region, false);
             self.writes.leader_changed(&core.regions, *region);
+            self.deposed.leader_changed(&core.regions, *region, core.now.ticks);
         }
         if !ready.leader_changes.is_empty() {
             for write in core.holds.take_unled(|region| core.regions.is_leader(region)) {

@@ -1,11 +1,13 @@
 //! A store whose disk is slow does not hold up the regions that others can lead.
 
 use engine::Cf;
-use proto::outcome::Time;
+use proto::outcome::{RequestError, Time};
+use proto::txn::Write as Step;
 use raft::ReadMode;
 use tinykv_node::{Chunk, Expiry, Read, Response, Write};
 
 use crate::cluster::{Cluster, STORES, key};
+use crate::trials::commit;
 
 const REGIONS: u64 = 6;
 
@@ -87,6 +89,29 @@ fn replace_stalled_leader(stall: Stall) {
     assert!(world.cluster.node(1).has_slow_disk(), "it does not recover at once");
     world.run(30, &[], 1);
     assert!(!world.cluster.node(1).has_slow_disk());
+}
+
+#[test]
+fn a_stalled_store_lets_go_of_the_requests_that_its_successor_can_serve() {
+    for stall in STALLS {
+        let mut world = World::new(stall);
+        world.run(2, &[1], u64::MAX);
+        let put = world.put(1, 3);
+        world.run(1, &[1], u64::MAX);
+        let get = Read::Get { cf: Cf::Default, key: key(3).into() };
+        let read = world.cluster.ask(1, Chunk::from(vec![get.into()]));
+        let step = Step::from(commit(&["a"], 200));
+        let step = world.cluster.ask(1, Chunk::from(vec![step.into()]));
+        world.run(6, &[1], u64::MAX);
+        assert!([put, read, step].iter().all(|it| !world.cluster.answers.contains_key(it)));
+        world.run(16, &[1], u64::MAX);
+        let answer = |id| world.cluster.answers.get(&id);
+        assert_eq!(answer(read), Some(&Ok(vec![Response::Value(Some("v".into()))])));
+        assert!(matches!(answer(step), Some(Err(RequestError::Undetermined(_)))), "it is repeated");
+        assert_eq!(answer(put), None, "nobody could repeat it");
+        world.run(2, &[1], 1);
+        assert!(world.cluster.answers[&put].is_ok());
+    }
 }
 
 #[test]

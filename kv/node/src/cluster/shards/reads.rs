@@ -142,6 +142,17 @@ impl<R> Reads<R> {
         true
     }
 
+    /// Hands back the readers that still wait for this store as the leader of some regions.
+    pub(super) fn hand_back(&mut self, core: &mut Core<R>, regions: &BTreeSet<RegionId>) {
+        let late = self.confirming.extract_if(.., |_, it| regions.contains(&it.region));
+        for (_, Confirming { region, readers, .. }) in late {
+            let error = RegionError::NotLeader { region, leader: core.regions.leader(region) };
+            for reader in readers {
+                core.emit(Event::ReadRefused(region, reader, error.clone()));
+            }
+        }
+    }
+
     /// Permits a confirmed reader, unless a prewrite in flight may change its keys before its timestamp.
     fn pass_prewrites(
         &mut self,

@@ -17,6 +17,7 @@ use raftstore::Proposal;
 use super::collected::Collected;
 use super::commit_ts::leadership;
 use super::deferred_locks::DeferredLocks;
+use super::deposed::is_followed_up;
 use super::hold_queue::Waiter;
 use super::key_index::steps;
 use super::lock_queue::LockQueue;
@@ -354,6 +355,12 @@ impl<R> Writes<R> {
         }
         self.may_unblock = true;
         self.unblock(core);
+    }
+
+    /// Stops waiting for the proposed writes of some regions whose senders will follow them up.
+    pub(super) fn end_waits(&self, core: &mut Core<R>, regions: &BTreeSet<RegionId>) {
+        let is_over = |tag| self.proposed.get(&tag).is_some_and(|it| is_followed_up(it));
+        regions.iter().for_each(|region| core.regions.end_waits(*region, is_over));
     }
 
     pub(super) fn deadlocked(
