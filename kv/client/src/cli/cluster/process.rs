@@ -4,12 +4,16 @@ use std::io::{BufRead, BufReader};
 use std::os::unix::process::{CommandExt, ExitStatusExt};
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::sync::mpsc::{self, Receiver};
+use std::time::{Duration, Instant};
 use std::{io, thread};
 
 use anyhow::{Context, bail, ensure};
 use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process, waitid};
 
 use super::member::{Member, MemberStatus, State};
+
+/// Interval at which a stopping process is checked.
+const STOP_POLL: Duration = Duration::from_millis(5);
 
 /// A process, which is killed when it is dropped.
 pub(super) struct Process {
@@ -135,13 +139,22 @@ impl Process {
         }
     }
 
-    /// Stops the process gracefully and waits for it. Does nothing if it has exited.
-    pub(super) fn stop(&mut self) -> anyhow::Result<()> {
+    /// Stops the process gracefully, and kills it if it has not ended within `limit`. Does nothing if it has exited.
+    pub(super) fn stop(&mut self, limit: Duration) -> anyhow::Result<()> {
         if self.child.try_wait()?.is_some() {
             return Ok(());
         }
         kill_process(Pid::from_child(&self.child), Signal::TERM)?;
         self.pause(false)?;
+        let deadline = Instant::now() + limit;
+        while self.child.try_wait()?.is_none() {
+            if Instant::now() >= deadline {
+                self.kill()?;
+                let limit = humantime::format_duration(limit);
+                bail!("{} did not stop within {limit}, and was killed", self.member);
+            }
+            thread::sleep(STOP_POLL);
+        }
         let status = self.child.wait()?;
         ensure!(status.success(), "{} ended with {status}", self.member);
         Ok(())
@@ -167,4 +180,20 @@ fn spawn(command: &mut Command) -> io::Result<(Child, Receiver<String>)> {
         });
     }
     Ok((child, lines))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_process_that_does_not_stop_is_killed() {
+        let mut command = Command::new("sh");
+        command.args(["-c", "trap '' TERM; echo ready; exec sleep 60"]);
+        let mut process = Process::start(Member::Store(2), command).unwrap();
+        process.wait_ready().unwrap();
+        let error = process.stop(Duration::from_millis(20)).unwrap_err();
+        assert_eq!(error.to_string(), "store 2 did not stop within 20ms, and was killed");
+        assert_eq!(process.status().state, State::Killed);
+    }
 }

@@ -105,8 +105,9 @@ impl Start {
                 _ = look.tick() => supervisor.report_ends(),
             }
         }
-        let failed = supervisor.stop();
-        ensure!(failed == 0, "{failed} stores did not stop as they should");
+        let errors: Vec<String> = supervisor.stop().iter().map(ToString::to_string).collect();
+        let (failed, reasons) = (errors.len(), errors.join("; "));
+        ensure!(failed == 0, "{failed} stores did not stop as they should: {reasons}");
         Ok(ExitCode::SUCCESS)
     }
 

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::time::Duration;
 
 use anyhow::Context;
 
@@ -19,6 +20,9 @@ pub(super) const LEADERLESS: &str = "--mode=leaderless";
 
 /// Flag of a store that joins an existing cluster.
 const JOIN: &str = "--join";
+
+/// Time for a process to stop. Handing its regions over and draining its connections take far less by default.
+const STOP_MAX: Duration = Duration::from_secs(60);
 
 /// The processes of a cluster, which are killed when this is dropped.
 pub(super) struct Supervisor {
@@ -147,9 +151,9 @@ impl Supervisor {
         }
     }
 
-    /// Stops all processes gracefully. Returns the number that did not exit cleanly.
-    pub(super) fn stop(&mut self) -> usize {
-        self.processes.values_mut().filter_map(|process| process.stop().err()).count()
+    /// Stops all processes gracefully. Returns the errors of those that did not exit cleanly.
+    pub(super) fn stop(&mut self) -> Vec<anyhow::Error> {
+        self.processes.values_mut().filter_map(|process| process.stop(STOP_MAX).err()).collect()
     }
 }
 
