@@ -140,12 +140,12 @@ enum Command {
 /// Runs the program and returns its exit code.
 pub(crate) fn main() -> ExitCode {
     let args = Args::parse();
-    let json = args.global.json;
+    let (json, given) = (args.global.json, args.global.addr.clone());
     match run(args) {
         Ok(code) => code,
         Err(error) if is_broken_pipe(&error) => ExitCode::SUCCESS,
         Err(error) => {
-            output::error(&error, json);
+            output::error(&error, json, &given);
             ExitCode::FAILURE
         }
     }

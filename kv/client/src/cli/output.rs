@@ -109,8 +109,8 @@ pub(crate) fn complain(line: &str) {
     let _ = writeln!(io::stderr(), "{line}");
 }
 
-/// Prints an error to stderr, with what the user can do.
-pub(crate) fn error(error: &anyhow::Error, json: bool) {
+/// Prints an error to stderr, with what the user can do. `given` is the value of `--addr`.
+pub(crate) fn error(error: &anyhow::Error, json: bool, given: &str) {
     let client_error = error.downcast_ref::<Error>();
     if json {
         let kind = client_error.map_or("failed", Error::kind);
@@ -123,6 +123,11 @@ pub(crate) fn error(error: &anyhow::Error, json: bool) {
     match client_error {
         Some(Error::Unreachable { source, .. }) if net::tls::Refusal::is_cause_of(source) => {
             complain("Compare --tls-ca, --tls-cert and --tls-key with the server's configuration.");
+        }
+        Some(Error::Unreachable { address, .. })
+            if !address.split(',').any(|one| given.split(',').any(|it| it == one)) =>
+        {
+            complain("That is a scheduler or another store of the cluster. Is it running?");
         }
         Some(Error::Unreachable { address, .. }) => complain(&format!(
             "Is it running? Start one with:  tinykv-server --addr {address}  \

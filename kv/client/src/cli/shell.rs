@@ -105,6 +105,7 @@ impl Shell {
         out.terminal = true;
         out.encoding = self.settings.encoding;
         let mut session = Session {
+            address: global.addr.clone(),
             runtime,
             client,
             txn: None,
@@ -114,7 +115,7 @@ impl Shell {
             strict: self.strict,
             failed: false,
         };
-        let ended = if interactive { session.prompt(&global.addr) } else { session.script() };
+        let ended = if interactive { session.prompt() } else { session.script() };
         session.runtime.block_on(async {
             session.txn = None;
             session.client.finish_transactions().await;
@@ -128,6 +129,8 @@ impl Shell {
 struct Session {
     runtime: Runtime,
     client: Client,
+    /// The value of `--addr`.
+    address: String,
     /// The transaction that was begun.
     txn: Option<Transaction>,
     /// The column family of the commands.
@@ -143,7 +146,7 @@ struct Session {
 
 impl Session {
     /// Reads lines at an interactive prompt.
-    fn prompt(&mut self, address: &str) -> anyhow::Result<()> {
+    fn prompt(&mut self) -> anyhow::Result<()> {
         let mut editor = history::editor().context("cannot use the terminal")?;
         self.out.line("help lists the commands, Ctrl-D ends the shell")?;
         self.out.flush()?;
@@ -153,7 +156,7 @@ impl Session {
                 None if self.cf == "default" => "",
                 None => &format!("/{}", self.cf),
             };
-            match editor.readline(&format!("{address}{cf}> ")) {
+            match editor.readline(&format!("{}{cf}> ", self.address)) {
                 Ok(line) => {
                     editor.add_history_entry(&line)?;
                     if self.line(line.as_bytes())?.is_break() {
@@ -199,7 +202,7 @@ impl Session {
             Ok(Ending::NotFound) => {}
             Err(error) => match error.downcast::<clap::Error>() {
                 Ok(usage) => complain(&complaint(&usage)),
-                Err(error) => output::error(&error, self.out.json),
+                Err(error) => output::error(&error, self.out.json, &self.address),
             },
         }
         self.failed = true;

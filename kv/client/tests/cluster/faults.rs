@@ -27,6 +27,8 @@ pub(crate) fn stores_fail_and_come_back() {
 
     assert_eq!(programs.ok("kill scheduler"), "scheduler is killed");
     assert_eq!(running.client("get greeting"), "moin");
+    let advice = running.client_fails("admin stores --timeout 1s");
+    assert!(advice.contains("a scheduler") && !advice.contains("tinykv-server --addr"), "{advice}");
     assert_eq!(programs.ok("restart scheduler"), "scheduler is running");
 
     assert!(programs.refused("kill 4").contains("there is no store 4"));
