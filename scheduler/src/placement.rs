@@ -55,6 +55,7 @@ pub(crate) struct Planner {
     last_ms: u64,
     /// Where the next round goes on to check replicas.
     next_key: Bytes,
+    evacuated: Turns,
     evicted: Turns,
     led: Turns,
     held: Turns,
@@ -68,6 +69,7 @@ impl Planner {
             round: 0,
             last_ms: 0,
             next_key: Bytes::new(),
+            evacuated: Turns::default(),
             evicted: Turns::default(),
             led: Turns::default(),
             held: Turns::default(),
@@ -84,6 +86,7 @@ impl Planner {
     pub(crate) fn round(&mut self, cluster: &mut Cluster<'_>) {
         self.last_ms = cluster.now_ms;
         self.round += 1;
+        replicas::evacuate(cluster, &mut self.evacuated);
         self.check_replicas(cluster);
         leaders::evict(cluster, &mut self.evicted);
         if self.round.is_multiple_of(FLOW_ROUNDS) {

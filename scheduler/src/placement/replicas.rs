@@ -5,8 +5,23 @@ use proto::scheduler::{Action, Reason};
 
 use super::cluster::Cluster;
 use super::steps;
+use super::turns::Turns;
 use crate::places::Crowding;
 use crate::regions::Known;
+
+/// Checks some regions of each store whose peers must leave, those of silent stores first. A walk over all regions would
+/// find them the more slowly, the more others there are.
+pub(super) fn evacuate(cluster: &mut Cluster<'_>, turns: &mut Turns) {
+    let leaving = cluster.rows().iter().filter(|row| row.must_leave().is_some());
+    let mut stores: Vec<(bool, StoreId)> = leaving.map(|row| (row.is_heard, row.store)).collect();
+    stores.sort_unstable();
+    let regions = cluster.regions;
+    for (_, store) in stores {
+        let Some(load) = regions.load(store) else { continue };
+        let turn = [turns.followers(store, load), turns.leaders(store, load)].concat();
+        turn.into_iter().filter_map(|id| regions.get(id)).for_each(|known| check(cluster, known));
+    }
+}
 
 /// Plans what a region lacks, if it lacks something and there is a store for it.
 pub(super) fn check(cluster: &mut Cluster<'_>, known: &Known) {
@@ -24,7 +39,10 @@ pub(super) fn check(cluster: &mut Cluster<'_>, known: &Known) {
 fn mend(cluster: &Cluster<'_>, known: &Known) -> Option<(Reason, Vec<Action>)> {
     let wanted = cluster.config.replicas.max(1) as usize;
     let voters: Vec<Peer> = known.voters().collect();
-    let leaving = voters.iter().find_map(|peer| Some((*peer, must_leave(cluster, known, *peer)?)));
+    let leaving =
+        voters.iter().filter_map(|peer| Some((*peer, must_leave(cluster, known, *peer)?)));
+    // Only the replacement of a peer that does not work makes the region safer.
+    let leaving = leaving.min_by_key(|(peer, _)| cluster.works(known, *peer));
     // Whoever added it has given up. What it has got so far is of use if a voter is missing, or must be replaced.
     if let Some(&learner) = known.region().peers.iter().find(|peer| peer.learner) {
         let stays =

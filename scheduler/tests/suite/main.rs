@@ -8,6 +8,7 @@ mod health;
 mod leading;
 mod members;
 mod merge;
+mod repair;
 mod safe_points;
 mod timestamps;
 mod trash;

@@ -67,9 +67,10 @@ fn a_drain_can_be_cancelled() {
         world.run(100);
     }
     done(&mut world, Request::CancelDrain { store: ids[0] });
-    world.run(1_200_000);
+    // A region returns to a store an hour after it has left.
+    world.run(3_800_000);
     assert_eq!(state(&mut world, ids[0]), StoreState::Up);
-    assert!(world.stores[&ids[0]].peers > 15, "it has its share again");
+    assert!(world.stores[&ids[0]].peers > 20, "it has its share again");
 }
 
 #[test]
