@@ -5,7 +5,7 @@
 use std::cmp::Reverse;
 
 use proto::peer::{Peer, StoreId};
-use proto::scheduler::{Action, Reason};
+use proto::scheduler::{Action, Reason, StoreState};
 
 use super::cluster::{Cluster, Row};
 use super::turns::Turns;
@@ -15,9 +15,12 @@ use crate::regions::Known;
 /// Two stores may differ by this part of the mean number of leaders, and by one more.
 const TOLERATED_PART: i64 = 20;
 
-/// Sends the leaders of stores away that should lead nothing.
+/// Sends the leaders of stores away that should lead nothing. A drained store is one of them: it would otherwise send the
+/// snapshots of all its regions itself.
 pub(super) fn evict(cluster: &mut Cluster<'_>, turns: &mut Turns) {
-    let evicting = cluster.rows().iter().filter(|row| row.evicts_leaders && row.leaders > 0);
+    let evicts =
+        |row: &&Row| row.evicts_leaders || row.state == StoreState::Offline && row.is_heard;
+    let evicting = cluster.rows().iter().filter(evicts).filter(|row| row.leaders > 0);
     let evicting: Vec<StoreId> = evicting.map(|row| row.store).collect();
     for store in evicting {
         let Some(load) = cluster.regions.load(store) else { continue };

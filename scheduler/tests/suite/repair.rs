@@ -56,3 +56,20 @@ fn a_lost_replica_is_replaced_before_one_that_is_drained() {
     let steps = world.shell.operators().into_iter().rev().flat_map(|it| it.steps);
     assert_eq!(steps.filter_map(removed).collect::<Vec<_>>(), [stores[2], stores[1]]);
 }
+
+#[test]
+fn a_drained_store_does_not_send_all_its_regions_itself() {
+    let (mut world, stores) = world((0..320).map(|at| [0, 1 + at % 8, 1 + (at + 1) % 8]));
+    world
+        .regions
+        .keys()
+        .copied()
+        .collect::<Vec<_>>()
+        .into_iter()
+        .for_each(|it| world.grow(it, 1 << 27));
+    world.run(2000);
+    world.shell.ask(Request::Drain { store: stores[0] }).unwrap();
+    // A copy takes 2.8 s, so eight at a time would take 112 s.
+    world.run(40_000);
+    assert_eq!(world.stores[&stores[0]].peers, 0);
+}
