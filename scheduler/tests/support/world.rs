@@ -47,6 +47,8 @@ pub struct SimStore {
     dirty: BTreeSet<RegionId>,
     /// When it sends its next heartbeat.
     next_ms: u64,
+    /// The time until which it asks for further steps five times as often.
+    eager_until_ms: u64,
     generation: u64,
     /// Number of its peers, and their bytes.
     pub peers: usize,
@@ -137,6 +139,7 @@ impl World {
             is_cut_off: false,
             dirty: BTreeSet::new(),
             next_ms,
+            eager_until_ms: 0,
             generation: 0,
             peers: 0,
             bytes: 0,
@@ -215,13 +218,16 @@ impl World {
     /// Has a region reported soon.
     fn touch(&mut self, region: RegionId) {
         let leader = self.regions[&region].report.leader.store;
-        let store = self.stores.get_mut(&leader).unwrap();
-        store.dirty.insert(region);
-        let soon_ms = self.now_ms + REPORT_MS;
+        self.stores.get_mut(&leader).unwrap().dirty.insert(region);
+        self.report_within(leader, REPORT_MS);
+    }
+
+    fn report_within(&mut self, id: StoreId, ms: u64) {
+        let (store, soon_ms) = (self.stores.get_mut(&id).unwrap(), self.now_ms + ms);
         if store.runs() && store.next_ms > soon_ms {
-            self.heartbeats.remove(&(store.next_ms, leader));
+            self.heartbeats.remove(&(store.next_ms, id));
             store.next_ms = soon_ms;
-            self.heartbeats.insert((soon_ms, leader));
+            self.heartbeats.insert((soon_ms, id));
         }
     }
 
@@ -399,8 +405,16 @@ impl World {
             let led: Vec<RegionId> = led.map(|it| it.report.region.id).collect();
             led.into_iter().for_each(|region| self.touch(region));
         }
-        for step in heard.steps {
-            self.take_step(id, &step);
+        heard.steps.iter().for_each(|step| self.take_step(id, step));
+        let leads = |it: &SimRegion| it.report.leader.store == id;
+        let has_steps =
+            heard.steps.iter().any(|it| self.regions.get(&it.region).is_some_and(leads));
+        let store = self.stores.get_mut(&id).unwrap();
+        if !heard.steps.is_empty() {
+            store.eager_until_ms = self.now_ms + self.heartbeat_ms;
+        }
+        if !has_steps && self.now_ms < store.eager_until_ms {
+            self.report_within(id, self.heartbeat_ms / 5);
         }
     }
 

@@ -49,6 +49,24 @@ fn leadership_is_not_handed_to_a_lost_store() {
     cluster.until("the step is taken", |cluster| cluster.leader(1) == 3);
 }
 
+#[test]
+fn a_store_that_has_finished_its_steps_soon_asks_for_more() {
+    let mut cluster = Cluster::open(2, ReadMode::Quorum, Some(UNLIMITED));
+    cluster.until("both are led", |cluster| cluster.reports.len() == 2);
+    [1, 2].into_iter().for_each(|region| hand_over(&mut cluster, region, 1));
+    cluster.ticks(100);
+    let mut transfer = |region: u64| {
+        let action = Action::TransferLeader { to: Peer::voter(3, 3) };
+        cluster.steps = vec![Step { region: RegionId(region), epoch: Epoch::FIRST, action }];
+        let ticks = cluster.until("the step is taken", |cluster| cluster.leader(region) == 3);
+        cluster.steps.clear();
+        cluster.ticks(3);
+        ticks
+    };
+    transfer(1);
+    assert!(transfer(2) <= 4);
+}
+
 /// The command that removes them has only a few bytes.
 #[test]
 fn a_region_whose_keys_are_removed_is_reported_as_empty() {

@@ -30,6 +30,10 @@ use crate::raw::measure::RegionLimits;
 /// Maximum number of ticks between two heartbeats.
 const HEARTBEAT_TICKS: u64 = 20;
 
+/// The same for one period after the store was last given a step, once it has none left: repeating a transfer would delay
+/// writes. The scheduler may have planned the next operators, and can tell them only in an answer.
+const EAGER_TICKS: u64 = 4;
+
 /// Maximum number of regions in a heartbeat.
 const REPORTS_MAX: usize = 2000;
 
@@ -48,6 +52,9 @@ pub(super) struct Scheduling {
     postponed: BTreeMap<RegionId, Leadership>,
     /// Tick of the last heartbeat.
     last: u64,
+    /// Whether its answer had steps of led regions, and the tick until which further ones are likely.
+    has_steps: bool,
+    eager_until: u64,
     /// Led regions to report.
     changed: BTreeSet<RegionId>,
     /// Generation of the scheduler that answered last.
@@ -81,6 +88,8 @@ impl Scheduling {
             sent_timestamp_last: false,
             postponed: BTreeMap::new(),
             last: 0,
+            has_steps: false,
+            eager_until: 0,
             changed: BTreeSet::new(),
             generation: 0,
             pending: BTreeMap::new(),
@@ -141,7 +150,9 @@ impl Scheduling {
             !is_member || !regions.is_leader(*id) || may_vote(regions, *id, *peer)
         };
         self.changed.extend(self.learners.extract_if(.., is_over).map(|(id, _)| id));
-        if !is_due && self.changed.is_empty() {
+        let is_eager =
+            !self.has_steps && (self.last + EAGER_TICKS..self.eager_until).contains(&now);
+        if !is_due && !is_eager && self.changed.is_empty() {
             return;
         }
         self.last = now;
@@ -282,6 +293,10 @@ impl Scheduling {
             self.generation = heard.generation;
             growth.hurry();
             self.changed.extend(led_regions(parts.shards.regions()));
+        }
+        self.has_steps = heard.steps.iter().any(|it| parts.shards.regions().is_leader(it.region));
+        if !heard.steps.is_empty() {
+            self.eager_until = parts.now.ticks + HEARTBEAT_TICKS;
         }
         growth.take_ids(heard.first_id, heard.ids);
         heard.steps.into_iter().for_each(|step| take_step(parts, growth, step));
