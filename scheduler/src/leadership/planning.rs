@@ -75,6 +75,12 @@ impl Leadership {
         if let Some(store) = [leader, target].into_iter().find(is_away) {
             return Some((OperatorEnd::StoreLost, format!("store {store} is silent")));
         }
+        // Other operators would be planned again at once. A copy may be what makes the disk slow, and goes on.
+        let is_optional = matches!(step, Action::TransferLeader { .. })
+            && matches!(operator.reason, Reason::Leaders | Reason::Flow | Reason::EvictLeaders);
+        if is_optional && self.liveness.has_slow_disk(target) {
+            return Some((OperatorEnd::Cancelled, format!("store {target} has a slow disk")));
+        }
         let Action::Merge { source } = step else { return None };
         let region = self.regions.get(operator.region())?.region();
         let fits = self.regions.get(*source).is_some_and(|it| can_merge(region, it.region()));

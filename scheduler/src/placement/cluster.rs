@@ -31,7 +31,7 @@ pub(crate) struct Row {
     /// Whether it gives up its leaderships for lack of disk space.
     is_short: bool,
     /// Whether it gives them up since its disk is slow.
-    is_slow: bool,
+    pub(crate) is_slow: bool,
     place: Place,
     /// Free bytes beyond those that it must keep; negative if it has less. Planned peers count as written, and those that
     /// leave make up for a shortage.
@@ -197,10 +197,11 @@ impl<'a> Cluster<'a> {
         self.may_balance(region, Aspect::Leader) && self.may_balance(region, Aspect::Peers)
     }
 
-    /// Whether a region may move to a store for the sake of balance: it has not left that one lately, and the disk is not
-    /// about to send it away again.
+    /// Whether a region may move to a store for the sake of balance: it has not left that one lately, and the disk is neither
+    /// slow nor about to send it away again.
     pub(crate) fn may_return(&self, region: RegionId, store: StoreId) -> bool {
-        !self.operators.has_left(region, store) && self.row(store).is_some_and(Row::is_roomy)
+        !self.operators.has_left(region, store)
+            && self.row(store).is_some_and(|row| row.is_roomy() && !row.is_slow)
     }
 
     /// Returns the store that leads a region once its operator is done.

@@ -92,7 +92,7 @@ fn must_leave(cluster: &Cluster<'_>, known: &Known, peer: Peer) -> Option<Reason
 }
 
 /// Returns the store for a new peer, which may take the place of `leaving`, and how crowded it is there: in the
-/// least crowded place the store that holds least. Returns `None` if there is none, or if those there have enough to
+/// least crowded place the store that holds least, if possible among those whose disks are not slow. Returns `None` if there is none, or if those there have enough to
 /// do.
 fn best_store(
     cluster: &Cluster<'_>,
@@ -101,7 +101,7 @@ fn best_store(
 ) -> Option<(StoreId, Crowding)> {
     let targets = cluster.targets(known, leaving.map(|peer| peer.store));
     let best = targets.min_by_key(|(row, crowding)| {
-        (*crowding, !cluster.can_receive(row), row.weight, row.store)
+        (*crowding, row.is_slow, !cluster.can_receive(row), row.weight, row.store)
     });
     let best = best.filter(|(row, _)| cluster.can_receive(row) && cluster.can_send(known));
     best.map(|(row, crowding)| (row.store, crowding))

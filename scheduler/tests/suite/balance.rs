@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use bytes::Bytes;
 use proto::monitor::{Pulse, Query};
 use proto::peer::{Epoch, Peer, Region, RegionId, StoreId};
-use proto::scheduler::{Action, Config, Heartbeat, RegionReport};
+use proto::scheduler::{Action, Config, Heartbeat, OperatorEnd, RegionReport, Request};
 use rand::rngs::SmallRng;
 use rand::seq::IndexedRandom as _;
 use rand::{RngExt as _, SeedableRng as _};
@@ -289,23 +289,53 @@ fn a_store_that_is_short_of_space_gets_no_leaders() {
 
 #[test]
 fn a_store_with_a_slow_disk_gets_no_leaders() {
-    assert_gets_no_leaders(|shell, store| {
-        let mut pulse = Pulse::new(shell.status().cluster, store);
-        pulse.has_slow_disk = true;
-        shell.scheduler.query(Query::Pulse(pulse)).unwrap();
-    });
+    assert_gets_no_leaders(report_slow_disk);
 }
 
-/// Lets the second of three stores report something, while the first one leads all regions.
-fn assert_gets_no_leaders(report: impl FnOnce(&mut Shell, StoreId)) {
-    let mut shell = Shell::new(Options::default(), 1);
-    let stores = [10, 11, 12].map(|nonce| shell.register(nonce, &[]).store);
-    for store in stores {
-        shell.heartbeat(Heartbeat { store, ..Heartbeat::default() });
+#[test]
+fn a_transfer_ends_when_the_disk_of_its_target_turns_slow() {
+    let (mut shell, target) = assert_gets_no_leaders(report_slow_disk);
+    report_slow_disk(&mut shell, target);
+    shell.scheduler.tick(100);
+    assert!(shell.operators().iter().all(|it| it.end == Some(OperatorEnd::Cancelled)));
+}
+
+#[test]
+fn a_store_with_a_slow_disk_gets_a_peer_only_if_no_other_can() {
+    for (replicas, is_slow, gets) in [
+        (1, [true, false], Some(2)),
+        (1, [true; 2], None),
+        (2, [true, false], Some(2)),
+        (2, [true; 2], Some(1)),
+    ] {
+        let mut shell = Shell::new(Options::default(), 1);
+        let stores = [10, 11, 12].map(|nonce| shell.register(nonce, &[]).store);
+        shell.ask(Request::Configure(Box::new(Config { replicas, ..Config::default() }))).unwrap();
+        for store in stores {
+            shell.heartbeat(Heartbeat { store, ..Heartbeat::default() });
+        }
+        let slow = stores[1..].iter().zip(is_slow).filter(|it| it.1);
+        slow.for_each(|(store, _)| report_slow_disk(&mut shell, *store));
+        report_regions(&mut shell, &[b"", b"g", b"m", b""], &stores[..1]);
+        (0..10).for_each(|_| shell.scheduler.tick(100));
+        let first = shell.operators().into_iter().min_by_key(|it| it.id);
+        let target = first.map(|it| match it.steps[0] {
+            Action::AddLearner { peer } => peer.store,
+            _ => panic!("{it:?}"),
+        });
+        assert_eq!(target, gets.map(|at: usize| stores[at]), "{replicas} {is_slow:?}");
     }
-    report(&mut shell, stores[1]);
-    let bounds: [&[u8]; 3] = [b"", b"m", b""];
-    for (id, range) in [100, 200].into_iter().zip(bounds.windows(2)) {
+}
+
+fn report_slow_disk(shell: &mut Shell, store: StoreId) {
+    let mut pulse = Pulse::new(shell.status().cluster, store);
+    pulse.has_slow_disk = true;
+    shell.scheduler.query(Query::Pulse(pulse)).unwrap();
+}
+
+/// Reports the regions between some keys, with peers on some stores of which the first leads.
+fn report_regions(shell: &mut Shell, bounds: &[&'static [u8]], stores: &[StoreId]) {
+    for (id, range) in (100..).step_by(100).zip(bounds.windows(2)) {
         let region = Region {
             id: RegionId(id),
             start: Bytes::from_static(range[0]),
@@ -315,10 +345,23 @@ fn assert_gets_no_leaders(report: impl FnOnce(&mut Shell, StoreId)) {
         };
         shell.report(RegionReport { leader: region.peers[0], region, ..RegionReport::default() });
     }
+}
+
+/// Lets the second of three stores report something, while the first one leads all regions. Returns the third, to which a
+/// transfer runs.
+fn assert_gets_no_leaders(report: impl FnOnce(&mut Shell, StoreId)) -> (Shell, StoreId) {
+    let mut shell = Shell::new(Options::default(), 1);
+    let stores = [10, 11, 12].map(|nonce| shell.register(nonce, &[]).store);
+    for store in stores {
+        shell.heartbeat(Heartbeat { store, ..Heartbeat::default() });
+    }
+    report(&mut shell, stores[1]);
+    report_regions(&mut shell, &[b"", b"m", b""], &stores);
     (0..10).for_each(|_| shell.scheduler.tick(100));
     let steps: Vec<Action> = shell.operators().into_iter().flat_map(|it| it.steps).collect();
     assert!(
         matches!(steps[..], [Action::TransferLeader { to }] if to.store == stores[2]),
         "{steps:?}"
     );
+    (shell, stores[2])
 }
