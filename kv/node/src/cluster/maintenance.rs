@@ -7,6 +7,7 @@
 //! | [`sweeps`] | expired keys and abandoned holds from piling up |
 //! | [`growth`] | the sizes of the led regions known, and within their limit |
 //! | [`scheduling`] | the scheduler informed, and takes its steps |
+//! | [`transfers`] | those steps from handing a region to a store that lags |
 //! | [`consistency`] | the peers of each region compared |
 //! | [`damage`] | regions with unreadable data led by other stores |
 //!
@@ -19,6 +20,7 @@ mod scheduling;
 mod slow_disk;
 mod space;
 mod sweeps;
+mod transfers;
 
 use std::sync::Arc;
 
@@ -108,6 +110,7 @@ impl Maintenance {
         if let Some(scheduling) = &mut self.scheduling {
             changed.into_iter().for_each(|region| scheduling.changed(region));
             scheduling.found_hot(hot);
+            scheduling.start_transfers(parts);
             scheduling.send_next(parts, &mut self.growth, self.space.room());
         }
     }

@@ -88,7 +88,8 @@ pub(super) fn may_vote(regions: &Regions, region: RegionId, peer: NodeId) -> boo
         && status.last.index.0.saturating_sub(matched) <= BEHIND_MAX
 }
 
-fn matched(regions: &Regions, region: RegionId, peer: NodeId) -> u64 {
+/// Returns the last index that a peer is known to have.
+pub(super) fn matched(regions: &Regions, region: RegionId, peer: NodeId) -> u64 {
     let matched = regions.matched(region).into_iter().find(|(id, _)| *id == peer);
     matched.map_or(0, |(_, index)| index.0)
 }

@@ -49,6 +49,49 @@ fn leadership_is_not_handed_to_a_lost_store() {
     cluster.until("the step is taken", |cluster| cluster.leader(1) == 3);
 }
 
+/// Writes would wait for the target until the transfer is given up, and again after each heartbeat.
+#[test]
+fn leadership_is_handed_to_a_store_only_once_it_keeps_up() {
+    let mut cluster = Cluster::open(1, ReadMode::Quorum, Some(UNLIMITED));
+    cluster.until("it is led", |cluster| cluster.reports.len() == 1);
+    hand_over(&mut cluster, 1, 1);
+    cluster.stall_log(3);
+    cluster.ask(1, put_many(1, 1, 1));
+    cluster.tick();
+    let action = Action::TransferLeader { to: Peer::voter(3, 3) };
+    cluster.steps = vec![Step { region: RegionId(1), epoch: Epoch::FIRST, action }];
+    for tick in 0..300 {
+        let put = cluster.ask(1, put_many(1, 1, 1));
+        cluster.tick();
+        assert!(cluster.answers.get(&put).is_some_and(Result::is_ok), "tick {tick}");
+    }
+    cluster.resume(3);
+    assert!(cluster.until("the step is taken", |cluster| cluster.leader(1) == 3) <= 3);
+}
+
+#[test]
+fn leadership_is_handed_to_a_store_that_always_lags_in_the_end() {
+    let mut cluster = Cluster::open(1, ReadMode::Quorum, Some(UNLIMITED));
+    cluster.until("it is led", |cluster| cluster.reports.len() == 1);
+    hand_over(&mut cluster, 1, 1);
+    let action = Action::TransferLeader { to: Peer::voter(3, 3) };
+    cluster.steps = vec![Step { region: RegionId(1), epoch: Epoch::FIRST, action }];
+    // The target's log is written at every seventh tick, and is behind again before the leader's next one.
+    let has_moved = |_: &u64| {
+        for _ in 0..7 {
+            cluster.stall_log(3);
+            cluster.ask(1, put_many(1, 1, 1));
+            cluster.settle();
+            cluster.tick();
+        }
+        cluster.resume(3);
+        cluster.settle();
+        cluster.leader(1) == 3
+    };
+    let rounds = (0..60).find(has_moved).expect("it has moved");
+    assert!(rounds * 7 >= 190, "{rounds}");
+}
+
 #[test]
 fn a_store_that_has_finished_its_steps_soon_asks_for_more() {
     let mut cluster = Cluster::open(2, ReadMode::Quorum, Some(UNLIMITED));

@@ -6,7 +6,7 @@
 //! regions, and shows that by its generation: then all are reported.
 //!
 //! A step is taken as far as its epoch is the present one. It is repeated until a report shows that it is
-//! done, so that nothing is remembered here.
+//! done, so that nothing is remembered here but the [transfers](super::transfers) that wait for their targets.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -19,6 +19,7 @@ use raftstore::PeerChange;
 
 use super::Parts;
 use super::growth::Growth;
+use super::transfers::Transfers;
 use crate::cluster::heat::Heat;
 use crate::cluster::members::{
     check_majority_without, is_beyond_repair, led_regions, may_vote, successors,
@@ -65,6 +66,7 @@ pub(super) struct Scheduling {
     learners: BTreeSet<(RegionId, NodeId)>,
     /// A hot region, and the key at which it is to be split if the scheduler's configuration allows.
     hot: Option<(RegionId, Bytes)>,
+    transfers: Transfers,
 }
 
 /// A request to the scheduler.
@@ -95,6 +97,7 @@ impl Scheduling {
             pending: BTreeMap::new(),
             learners: BTreeSet::new(),
             hot: None,
+            transfers: Transfers::default(),
         }
     }
 
@@ -110,6 +113,14 @@ impl Scheduling {
 
     pub(super) fn found_hot(&mut self, hot: Option<(RegionId, Bytes)>) {
         self.hot = hot.or(self.hot.take());
+    }
+
+    /// Starts the transfers of leadership whose targets have become ready.
+    pub(super) fn start_transfers<R>(
+        &mut self,
+        Parts { router, shards, now, .. }: &mut Parts<'_, R>,
+    ) {
+        self.transfers.start_due((shards.regions_mut(), router.stores()), now.ticks);
     }
 
     /// Sends the most urgent request that is due, if none is in flight.
@@ -299,51 +310,53 @@ impl Scheduling {
             self.eager_until = parts.now.ticks + HEARTBEAT_TICKS;
         }
         growth.take_ids(heard.first_id, heard.ids);
-        heard.steps.into_iter().for_each(|step| take_step(parts, growth, step));
+        let steps = heard.steps.into_iter();
+        let transfers = steps.filter_map(|step| take_step(parts, growth, step)).collect();
+        let (regions, stores) = (parts.shards.regions_mut(), parts.router.stores());
+        self.transfers.set(transfers, (regions, stores), parts.now.ticks);
     }
 }
 
-/// Takes a step of an operator, if it concerns the region as it is now.
-fn take_step<R>(Parts { router, shards, .. }: &mut Parts<'_, R>, growth: &mut Growth, step: Step) {
+/// Takes a step of an operator, if it concerns the region as it is now. A transfer of leadership is returned instead.
+fn take_step<R>(
+    Parts { router, shards, .. }: &mut Parts<'_, R>,
+    growth: &mut Growth,
+    step: Step,
+) -> Option<(RegionId, Peer)> {
     let (id, tag, stores) = (step.region, shards.next_tag(), router.stores());
     let regions = shards.regions_mut();
     let region = regions.region(id).filter(|it| regions.is_leader(id) && it.epoch == step.epoch);
     let Some(region) = region else {
         mark!("a step of the scheduler comes too late");
-        return;
+        return None;
     };
     let change = PeerChange { epoch: region.epoch, ..PeerChange::default() };
     let change = match step.action {
-        // Writes wait during a transfer, and the scheduler notices a dead store only after many seconds.
-        Action::TransferLeader { to }
-            if stores.is_connected(to.store) && may_vote(regions, id, to.id) =>
-        {
-            // On refusal, the scheduler retries the step or cancels it.
-            return drop(regions.transfer_leader(id, to.id));
+        Action::TransferLeader { to } => return Some((id, to)),
+        Action::AddLearner { peer } => {
+            let may_add = region.peer(peer.id).is_none() && !is_beyond_repair(regions, id);
+            may_add.then_some(PeerChange { peer: Peer { learner: true, ..peer }, ..change })
         }
-        Action::AddLearner { peer }
-            if region.peer(peer.id).is_none() && !is_beyond_repair(regions, id) =>
-        {
-            PeerChange { peer: Peer { learner: true, ..peer }, ..change }
-        }
-        Action::Promote { peer, instead_of } if may_vote(regions, id, peer.id) => {
+        Action::Promote { peer, instead_of } => may_vote(regions, id, peer.id).then(|| {
             let demote = instead_of.and_then(|old| region.peer(old.id)).map(|old| old.id);
             PeerChange { peer: Peer { learner: false, ..peer }, demote, ..change }
+        }),
+        Action::Remove { peer } => {
+            let may_leave = check_majority_without(regions.id(), stores, region, peer).is_ok();
+            may_leave.then_some(PeerChange { peer, remove: true, ..change })
         }
-        Action::Remove { peer }
-            if check_majority_without(regions.id(), stores, region, peer).is_ok() =>
-        {
-            PeerChange { peer, remove: true, ..change }
+        Action::Split { keys } => {
+            match keys.is_empty() {
+                true => growth.halve(id),
+                false => growth.split_at_all(shards, id, keys),
+            }
+            return None;
         }
-        Action::Split { keys } if keys.is_empty() => return growth.halve(id),
-        Action::Split { keys } => return growth.split_at_all(shards, id, keys),
-        Action::Merge { source } => return regions.merge(tag, id, source, DEADLINE_TICKS),
-        Action::TransferLeader { .. }
-        | Action::AddLearner { .. }
-        | Action::Promote { .. }
-        | Action::Remove { .. } => {
-            return;
+        Action::Merge { source } => {
+            regions.merge(tag, id, source, DEADLINE_TICKS);
+            return None;
         }
     };
-    regions.change_peer(tag, id, change, DEADLINE_TICKS);
+    regions.change_peer(tag, id, change?, DEADLINE_TICKS);
+    None
 }
