@@ -79,6 +79,7 @@ mod shard;
 mod sharding;
 mod snapshot;
 mod split;
+mod stall;
 mod status;
 mod storage;
 mod store;

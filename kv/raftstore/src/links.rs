@@ -97,7 +97,12 @@ impl Links {
 
     /// Whether a store is heard and has not called its disk slow, or has no links to say so.
     pub(crate) fn is_prompt(&self, store: StoreId) -> bool {
-        self.state(store) != LinkState::Down && !self.links.get(&store).is_some_and(|it| it.is_slow)
+        self.state(store) != LinkState::Down && !self.is_called_slow(store)
+    }
+
+    /// Whether the last heartbeat of a store has called its disk slow.
+    pub(crate) fn is_called_slow(&self, store: StoreId) -> bool {
+        self.links.get(&store).is_some_and(|it| it.is_slow)
     }
 
     /// Records what a heartbeat says about the disk of its sender.

@@ -45,6 +45,7 @@ use crate::ready::{Alarm, Ready};
 use crate::rounds::Rounds;
 use crate::shard::{NextWrite, Portion, ShardState};
 use crate::sharding::Sharding;
+use crate::stall::Stall;
 use crate::status::{Metrics, RegionStatus};
 use crate::task::Task;
 use crate::task_gate::TaskGate;
@@ -159,6 +160,7 @@ pub struct Store<M: StateMachine> {
     pub(crate) after_write: Vec<Task<M>>,
     /// Log writes in flight, oldest first.
     writes: VecDeque<Write<M>>,
+    stall: Stall,
     /// Number of the last log write.
     number: u64,
     /// Entries of followers that the applier gets later.
@@ -213,6 +215,7 @@ impl<M: StateMachine> Store<M> {
             turns: Turns::default(),
             receivers: BTreeSet::new(),
             paced: (Vec::new(), 0),
+            stall: Stall::default(),
             dirty: RegionSet::new(1),
             out: Ready::default(),
             log: NextWrite::default(),

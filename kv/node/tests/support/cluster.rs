@@ -80,6 +80,8 @@ pub struct Cluster {
     linked: Vec<u64>,
     /// Raft messages, and others between peers, that were sent.
     pub peer_messages: u64,
+    /// Entries that were sent, by the store that was to get them.
+    pub sent_entries: BTreeMap<u64, usize>,
     /// Measurements of regions that have run.
     pub measurements: u64,
     /// Stores that are isolated in both directions.
@@ -186,6 +188,7 @@ impl Cluster {
             link_messages: Vec::new(),
             linked: Vec::new(),
             peer_messages: 0,
+            sent_entries: BTreeMap::new(),
             measurements: 0,
             silent: BTreeSet::new(),
             mute: None,
@@ -323,9 +326,7 @@ impl Cluster {
     }
 
     pub fn arrives(&self, from: u64, to: u64, message: &StoreMessage) -> bool {
-        let is_append = matches!(message, StoreMessage::Peer(message)
-            if matches!(&message.body, PeerBody::Raft(raft)
-                if matches!(raft.body, Body::Append { .. })));
+        let is_append = appended(message).is_some();
         let is_lost = match message {
             StoreMessage::Forwarded { .. } => self.loses_outcomes == Some(to),
             StoreMessage::Peer(message) => self.severed == Some(message.region),
@@ -345,6 +346,7 @@ impl Cluster {
             let mut ready = it.node.ready();
             for (to, message) in ready.messages {
                 self.peer_messages += u64::from(matches!(message, StoreMessage::Peer(_)));
+                *self.sent_entries.entry(to.0).or_default() += appended(&message).unwrap_or(0);
                 self.messages.push((store, to.0, message));
             }
             let links = it.node.link_messages().into_iter();
@@ -449,6 +451,14 @@ impl Cluster {
         }
         panic!("not in time: {what}");
     }
+}
+
+/// Returns the number of entries in a message, if it is an append.
+fn appended(message: &StoreMessage) -> Option<usize> {
+    let StoreMessage::Peer(message) = message else { return None };
+    let PeerBody::Raft(raft) = &message.body else { return None };
+    let Body::Append { entries, .. } = &raft.body else { return None };
+    Some(entries.len())
 }
 
 /// Invariant checks that the tests add to a node.

@@ -3,7 +3,7 @@
 use mark::mark;
 use proto::link::Follower;
 use proto::peer::{PeerBody, PeerMessage};
-use raft::{Body, Entries, Entry, HardState, Index, Message, RoleKind};
+use raft::{Body, Entries, Entry, HardState, Index, Message, ProgressState, RoleKind};
 
 use super::{Portion, Referral, Shard};
 use crate::collections::Few;
@@ -268,8 +268,11 @@ impl<M: StateMachine> Shard<'_, M> {
         if matches!(message.body, Body::Snapshot(_)) {
             return self.refer(Referral::Snapshot(peer.region.id, Box::new(message)));
         }
-        if let Some(message) = addressed(peer, message, self.shared.now) {
+        if let Some(mut message) = addressed(peer, message, self.shared.now) {
             peer.hibernation.sent += 1;
+            if self.shared.links.is_called_slow(message.to.store) {
+                empty_probe(peer, &mut message);
+            }
             if !self.defers(peer, &message) {
                 self.out.messages.push(message);
             }
@@ -383,6 +386,17 @@ fn addressed<L>(peer: &Peer<L>, message: Message, now: u64) -> Option<PeerMessag
         time: peer.clock.told(now),
         body: PeerBody::Raft(message),
     })
+}
+
+/// Takes the entries out of an append that probes. A slow store answers it only after its log write, while raft repeats it
+/// at each heartbeat, with all that has been proposed since. The answer to an empty one ends the probing as well.
+fn empty_probe<L>(peer: &Peer<L>, message: &mut PeerMessage) {
+    if let PeerBody::Raft(Message { to, body: Body::Append { entries, .. }, .. }) =
+        &mut message.body
+        && peer.node.progress().iter().any(|it| it.id == *to && it.state == ProgressState::Probe)
+    {
+        *entries = Entries::default();
+    }
 }
 
 fn bytes_of(entries: &[LogEntry]) -> u64 {

@@ -26,6 +26,11 @@ enum Receiving {
 impl<M: StateMachine> Store<M> {
     /// Handles a message from a peer. A stale, misdirected or invalid message changes nothing.
     pub fn step(&mut self, message: PeerMessage) {
+        if matches!(message.body, PeerBody::Raft(Message { body: Body::Append { .. }, .. }))
+            && !self.stall.admits(self.oldest_write(), || message.size_bytes())
+        {
+            return;
+        }
         if is_routine(&message) {
             return self.input(Input::Message(message));
         }

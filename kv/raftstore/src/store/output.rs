@@ -70,6 +70,7 @@ impl<M: StateMachine> Store<M> {
 
     /// Returns the accumulated work.
     pub fn ready(&mut self) -> Ready<M> {
+        self.stall.is_refused = false;
         if self.rounds.is_due() {
             self.begin_round();
         }
@@ -117,6 +118,7 @@ impl<M: StateMachine> Store<M> {
     /// Returns the answers and the news among the accumulated work, for a driver that has no room for more writes or tasks.
     /// The raft groups do not run, and their messages stay.
     pub fn ready_without_work(&mut self) -> Ready<M> {
+        self.stall.is_refused = true;
         let out = &mut self.out;
         Ready {
             answers: take(&mut out.answers),

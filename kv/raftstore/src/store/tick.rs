@@ -18,6 +18,7 @@ impl<M: StateMachine> Store<M> {
     pub fn tick(&mut self) {
         self.take_inputs();
         self.tick += 1;
+        self.stall.tick(self.oldest_write());
         self.backlog.is_due = true;
         self.waking.begin_tick();
         for (store, change) in self.links.tick(self.tick) {
