@@ -12,6 +12,9 @@ use crate::ready::Notice;
 /// Maximum number of entries that a learner may lack to become a voter.
 const BEHIND_MAX: u64 = 1000;
 
+/// Number of entries that a follower may have fewer than another one, and still count as up to date.
+const NEAR_ENTRIES: u64 = 16;
+
 /// Returns the regions that this store leads.
 pub(super) fn led_regions(regions: &Regions) -> Vec<RegionId> {
     regions.led_regions().filter(|region| regions.is_leader(*region)).collect()
@@ -25,8 +28,8 @@ pub(super) fn successors(regions: &Regions, stores: &Stores, id: RegionId) -> Ve
     peers.filter(may_lead).copied().collect()
 }
 
-/// Starts a transfer of a led region's leadership to a connected voter, if possible one with a prompt disk: `turn`
-/// chooses which. Returns whether there is one.
+/// Starts a transfer of a led region's leadership to a connected voter, if possible one with a prompt disk, that is not
+/// catching up: `turn` chooses which. Returns whether there is one.
 pub(super) fn transfer_away(
     regions: &mut Regions,
     stores: &Stores,
@@ -37,6 +40,8 @@ pub(super) fn transfer_away(
     if targets.iter().any(|it| regions.is_prompt(it.store)) {
         targets.retain(|it| regions.is_prompt(it.store));
     }
+    let most = targets.iter().map(|it| matched(regions, id, it.id)).max().unwrap_or(0);
+    targets.retain(|it| matched(regions, id, it.id) + NEAR_ENTRIES >= most);
     let Some(target) = targets.get(turn % targets.len().max(1)) else { return false };
     let started = regions.transfer_leader(id, target.id);
     started.map_err(|error| notices.push(Notice::NotHandedOver(id, error.to_string()))).is_ok()

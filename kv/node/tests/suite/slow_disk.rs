@@ -1,10 +1,12 @@
 //! A store whose disk is slow does not hold up the regions that others can lead.
 
+use bytes::Bytes;
 use engine::Cf;
 use proto::outcome::{RequestError, Time};
+use proto::peer::{RegionId, StoreId};
 use proto::txn::Write as Step;
 use raft::ReadMode;
-use tinykv_node::{Chunk, Expiry, Read, Response, Write};
+use tinykv_node::{Chunk, Expiry, Read, Request, Response, Write};
 
 use crate::cluster::{Cluster, STORES, key};
 use crate::trials::commit;
@@ -43,9 +45,13 @@ impl World {
     }
 
     fn put(&mut self, store: u64, region: u64) -> u64 {
-        let (key, value) = (key(region).into(), "v".into());
-        let put = Write::Put { cf: Cf::Default, key, value, expiry: Expiry::Never };
-        self.cluster.ask(store, Chunk::from(vec![put.into()]))
+        self.cluster.ask(store, put(region, "v".into()))
+    }
+
+    /// Returns the sum of the last indexes of a store's regions.
+    fn entries_on(&self, store: u64) -> u64 {
+        let last = |id| self.cluster.raft(store).status(RegionId(id)).unwrap().last.index.0;
+        (1..=REGIONS).map(last).sum()
     }
 
     /// Writes at each of some ticks. The disks of `slow` end their writes only at every `write_ticks`-th one.
@@ -63,6 +69,16 @@ impl World {
             }
         }
     }
+}
+
+fn put(region: u64, value: Bytes) -> Chunk {
+    let put = Write::Put { cf: Cf::Default, key: key(region).into(), value, expiry: Expiry::Never };
+    Chunk::from(vec![put.into()])
+}
+
+/// Returns a put of a MiB, for each region in turn.
+fn large_put(count: u64) -> Chunk {
+    put(1 + count % REGIONS, vec![0; 1 << 20].into())
 }
 
 #[test]
@@ -112,6 +128,73 @@ fn a_stalled_store_lets_go_of_the_requests_that_its_successor_can_serve() {
         world.run(2, &[1], 1);
         assert!(world.cluster.answers[&put].is_ok());
     }
+}
+
+/// It would find out for each region anew that it lags.
+#[test]
+fn a_stalled_store_leaves_reads_to_the_leaders_at_once() {
+    for stall in STALLS {
+        let mut world = World::new(stall);
+        world.run(20, &[1], u64::MAX);
+        let get = Read::Get { cf: Cf::Default, key: key(4).into() };
+        let read = world.cluster.ask(1, Chunk::from(vec![get.into()]));
+        assert_eq!(world.cluster.answers[&read], Ok(vec![Response::Value(Some("v".into()))]));
+    }
+}
+
+/// New leaders probe it, and get answers to their heartbeats only.
+#[test]
+fn a_store_whose_log_hangs_is_not_sent_the_same_entries_again_and_again() {
+    let mut world = World::new(Cluster::stall_log);
+    world.run(20, &[1], u64::MAX);
+    world.cluster.sent_entries.clear();
+    world.run(100, &[1], u64::MAX);
+    let sent = world.cluster.sent_entries[&1];
+    assert!(sent <= 100, "{sent} entries for 100 writes");
+    world.run(5, &[1], 1);
+    assert_eq!(world.entries_on(1), world.entries_on(2));
+}
+
+#[test]
+fn a_follower_whose_log_hangs_takes_only_so_many_entries() {
+    let mut world = World::new(Cluster::stall_log);
+    world.run(3, &[3], u64::MAX);
+    for count in 0..48 {
+        world.cluster.ask(1, large_put(count));
+    }
+    assert_eq!(world.entries_on(1) - world.entries_on(3), 16, "32 MiB are taken");
+    world.run(5, &[3], 1);
+    assert_eq!(world.entries_on(3), world.entries_on(1));
+}
+
+#[test]
+fn a_follower_whose_driver_has_no_room_takes_only_so_many_entries() {
+    let mut world = World::new(Cluster::stall_log);
+    assert!(world.cluster.node(3).ready_without_work().log.is_none());
+    world.cluster.node(3).tick();
+    for count in 0..48 {
+        world.cluster.node(1).request(Request::new(large_put(count).into(), 100, 1000 + count));
+        for store in [1, 2, 1] {
+            world.cluster.drain(store);
+            for (from, to, message) in std::mem::take(&mut world.cluster.messages) {
+                world.cluster.node(to).step(StoreId(from), message);
+            }
+        }
+    }
+    assert_eq!(world.entries_on(1) - world.entries_on(3), 16, "32 MiB are taken");
+    world.run(20, &[], 1);
+    assert_eq!(world.entries_on(3), world.entries_on(1));
+}
+
+/// In a rolling restart, the store before it may still be catching up.
+#[test]
+fn a_stopping_store_hands_no_region_to_one_that_lags() {
+    let mut world = World::new(Cluster::stall_log);
+    world.cluster.starved.insert(3);
+    world.run(20 * REGIONS, &[], 1);
+    world.cluster.node(1).hand_over();
+    world.cluster.settle();
+    assert_eq!(world.led_by(2), REGIONS);
 }
 
 #[test]

@@ -32,12 +32,14 @@ use crate::raw::ticket::NoReceipt;
 /// Maximum number of jobs of a round, so that ticks and heartbeats do not wait for a request to all regions.
 const ROUTED_MAX: usize = 1024;
 
-/// The conditions of the whole store under which writes are proposed.
+/// The conditions of the whole store under which writes are proposed, and reads served.
 #[derive(Debug)]
 pub(in crate::cluster) struct Admission<'a> {
     pub(in crate::cluster) room: &'a mut Room,
     /// Whether writes wait for a backup.
     pub(in crate::cluster) is_paused: bool,
+    /// Whether the disk is slower than those of other stores, so that followers leave their reads to the leaders.
+    pub(in crate::cluster) has_slow_disk: bool,
 }
 
 /// The shards and the conditions of one round of routing.
@@ -344,8 +346,8 @@ impl<R> Router<R> {
     }
 }
 
-/// Whether this store serves reads of a region: it has the undamaged data, is able to apply the log, and
-/// gets it. A leader serves what it can read.
+/// Whether this store serves reads of a region: it has the undamaged data, is able to apply the log
+/// promptly, and gets it. A leader serves what it can read.
 pub(super) fn serves_reads(
     topology: &Topology,
     regions: &Regions,
@@ -353,7 +355,8 @@ pub(super) fn serves_reads(
     region: RegionId,
 ) -> bool {
     topology.is_local(region)
-        && (!regions.is_data_damaged(region) || regions.is_leader(region))
+        && (!regions.is_data_damaged(region) && !admission.has_slow_disk
+            || regions.is_leader(region))
         && !admission.room.is_stalled()
         && !topology.is_lagging(regions, region)
         && topology.relay(region).is_none()
