@@ -3,7 +3,7 @@
 use std::io::{BufRead, BufReader};
 use std::os::unix::process::{CommandExt, ExitStatusExt};
 use std::process::{Child, Command, ExitStatus, Stdio};
-use std::sync::mpsc::{self, Receiver};
+use std::sync::mpsc::{self, Receiver, RecvTimeoutError};
 use std::time::{Duration, Instant};
 use std::{io, thread};
 
@@ -11,9 +11,6 @@ use anyhow::{Context, bail, ensure};
 use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process, waitid};
 
 use super::member::{Member, MemberStatus, State};
-
-/// Interval at which a stopping process is checked.
-const STOP_POLL: Duration = Duration::from_millis(5);
 
 /// A process, which is killed when it is dropped.
 pub(super) struct Process {
@@ -147,13 +144,12 @@ impl Process {
         kill_process(Pid::from_child(&self.child), Signal::TERM)?;
         self.pause(false)?;
         let deadline = Instant::now() + limit;
-        while self.child.try_wait()?.is_none() {
-            if Instant::now() >= deadline {
-                self.kill()?;
-                let limit = humantime::format_duration(limit);
-                bail!("{} did not stop within {limit}, and was killed", self.member);
-            }
-            thread::sleep(STOP_POLL);
+        // Its output ends when it exits.
+        let next = || self.lines.recv_timeout(deadline.saturating_duration_since(Instant::now()));
+        if std::iter::repeat_with(next).find_map(Result::err) == Some(RecvTimeoutError::Timeout) {
+            self.kill()?;
+            let limit = humantime::format_duration(limit);
+            bail!("{} did not stop within {limit}, and was killed", self.member);
         }
         let status = self.child.wait()?;
         ensure!(status.success(), "{} ended with {status}", self.member);
