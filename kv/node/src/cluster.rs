@@ -432,8 +432,8 @@ impl<R> Raft<R> {
     fn round(&mut self, take: shards::TakeOutput) -> Ready<R> {
         self.shards.resume();
         self.pass_events();
-        let has_slow_disk = self.maintenance.has_slow_disk(&self.router, self.shards.regions());
-        let (is_paused, room) = (self.is_paused(), self.maintenance.room_mut());
+        let (is_paused, has_slow_disk) = (self.is_paused(), self.has_slow_disk());
+        let room = self.maintenance.room_mut();
         self.router.route(&mut self.shards, Admission { room, is_paused, has_slow_disk });
         self.maintain(Maintenance::ask_scheduler);
         let mut ready = self.shards.ready(take);

@@ -144,12 +144,10 @@ impl<R> Reads<R> {
 
     /// Hands back the readers that still wait for this store as the leader of some regions.
     pub(super) fn hand_back(&mut self, core: &mut Core<R>, regions: &BTreeSet<RegionId>) {
-        let late = self.confirming.extract_if(.., |_, it| regions.contains(&it.region));
-        for (_, Confirming { region, readers, .. }) in late {
+        let late = self.confirming.iter().filter(|(_, it)| regions.contains(&it.region));
+        for (tag, region) in late.map(|(tag, it)| (*tag, it.region)).collect::<Vec<_>>() {
             let error = RegionError::NotLeader { region, leader: core.regions.leader(region) };
-            for reader in readers {
-                core.emit(Event::ReadRefused(region, reader, error.clone()));
-            }
+            self.refused(core, tag, &error);
         }
     }
 
