@@ -42,6 +42,8 @@ pub(crate) struct Known {
     pub(crate) flow: Flow,
     /// When its range of keys was reported first.
     pub(crate) range_since_ms: u64,
+    /// When it was reported first, or with a smaller range than before.
+    pub(crate) split_ms: u64,
     /// When a peer was reported down first, if one has been ever since.
     pub(crate) down_since_ms: Option<u64>,
     /// Since when every report has had a pending voter.
@@ -60,13 +62,19 @@ impl Known {
             lags.then(|| before.and_then(|known| known.lagging_since_ms).unwrap_or(now_ms));
         let is_same = |known: &&Known| known.region().epoch.version == report.region.epoch.version;
         let range_since_ms = before.filter(is_same).map_or(now_ms, |known| known.range_since_ms);
+        let has_kept = |known: &&Known| {
+            let (old, new) = (known.region(), &report.region);
+            new.start <= old.start
+                && (new.end.is_empty() || !old.end.is_empty() && old.end <= new.end)
+        };
+        let split_ms = before.filter(has_kept).map_or(now_ms, |known| known.split_ms);
         let flow = match before {
             Some(known) if is_same(&known) => known.flow,
             Some(known) => known.flow.of_new_range(now_ms),
             None => Flow::new(now_ms),
         };
         let flow = flow.after(report.written_bytes, now_ms);
-        Known { flow, range_since_ms, down_since_ms, lagging_since_ms, report }
+        Known { flow, range_since_ms, split_ms, down_since_ms, lagging_since_ms, report }
     }
 
     /// Whether a report differs in nothing that stores and regions are counted by, sizes aside.

@@ -23,7 +23,7 @@ pub struct Config {
     pub balance_flow: bool,
     /// Whether neighbours are merged that have, together, less than a quarter of what a region may have.
     pub merge_regions: bool,
-    /// Time for which a region stays as it is after it was split or merged.
+    /// Time after its split before a region may be merged.
     pub merge_after_ms: u64,
     /// Number of new peers that a store may receive at a time, and that the leaders on a store may fill at
     /// a time.

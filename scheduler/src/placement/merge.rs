@@ -42,12 +42,12 @@ pub(super) fn check(cluster: &mut Cluster<'_>, known: &Known) {
     }
 }
 
-/// Whether a region has all its peers and has not changed for long.
+/// Whether a region has all its peers, was not split for long, and has rested since its last move or merge.
 fn may_merge(cluster: &Cluster<'_>, known: &Known) -> bool {
     let peers = &known.region().peers;
     let id: RegionId = known.region().id;
     known.report.is_measured
-        && cluster.now_ms - known.range_since_ms >= cluster.config.merge_after_ms
+        && cluster.now_ms - known.split_ms >= cluster.config.merge_after_ms
         && peers.len() == cluster.config.replicas as usize
         && peers.iter().all(|peer| !peer.learner && cluster.works(known, *peer))
         && cluster.is_settled(id)

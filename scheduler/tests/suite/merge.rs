@@ -1,5 +1,6 @@
 //! Merges of small neighbours.
 
+use bytes::Bytes;
 use proto::peer::StoreId;
 use proto::scheduler::{Action, Config, Operation, OperatorEnd, Reason, Request};
 use tinykv_scheduler::Error;
@@ -39,6 +40,32 @@ fn small_neighbours_are_merged_until_none_is_left() {
     let merged = ended.iter().filter(|it| it.reason == Reason::Merge);
     assert!(merged.clone().all(|it| it.end == Some(OperatorEnd::Done)), "{ended:?}");
     assert_eq!(merged.count(), 2);
+}
+
+#[test]
+fn only_a_split_makes_a_region_wait() {
+    let mut world = cluster(&[0; 64]);
+    world.run(2 * HOUR_MS);
+    assert_eq!(sizes(&world), [0], "six rounds of merges, and one wait");
+}
+
+#[test]
+fn the_part_that_keeps_its_id_in_a_split_waits_too() {
+    let mut world = cluster(&[0, 90, 90]);
+    world.run(2 * HOUR_MS);
+    // The second region is split, and nearly all of it is merged into the third.
+    let ids: Vec<_> = world.regions.keys().copied().collect();
+    let key = Bytes::from([&world.regions[&ids[1]].report.region.start[..], &[0]].concat());
+    let second = &mut world.regions.get_mut(&ids[1]).unwrap().report;
+    (second.region.end, second.bytes, second.keys) = (key.clone(), 0, 0);
+    second.region.epoch.version += 1;
+    let third = &mut world.regions.get_mut(&ids[2]).unwrap().report.region;
+    (third.start, third.epoch.version) = (key, third.epoch.version + 2);
+    ids.iter().for_each(|region| world.write(*region, 0));
+    world.run(HOUR_MS / 2);
+    assert_eq!(sizes(&world).len(), 3);
+    world.run(HOUR_MS);
+    assert_eq!(sizes(&world).len(), 2);
 }
 
 #[test]
