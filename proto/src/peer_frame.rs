@@ -82,7 +82,7 @@ pub enum PeerFrame {
     Refused(String),
     /// 4: messages, in order. Slices of the read buffer.
     Messages(Vec<Bytes>),
-    /// 8: sign of life. (5 to 7 were used once.)
+    /// 8: sign of life, or its echo. (5 to 7 were used once.)
     Alive,
 }
 

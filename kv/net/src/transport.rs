@@ -20,11 +20,14 @@ mod options;
 mod others;
 mod outgoing;
 mod repeats;
+mod round_trip;
 mod wire;
 
+use std::collections::BTreeMap;
 use std::io;
 use std::net::{SocketAddr, TcpListener};
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use bytes::{Bytes, BytesMut};
 use proto::packet::Packet;
@@ -258,6 +261,15 @@ impl<M: Payload> Peers<M> {
             queued_bytes: lanes.messages.queued_bytes(),
         };
         self.others.all().into_iter().map(status).collect()
+    }
+
+    /// Returns the usual time of a round trip to each connected node, or the time for which its present one has lasted if
+    /// that is more. Nodes of releases that echo no keep-alives are left out.
+    #[must_use]
+    pub fn round_trips(&self) -> BTreeMap<u64, Duration> {
+        let now = Instant::now();
+        let connected = self.others.all().into_iter().filter(|it| it.1.messages.is_connected());
+        connected.filter_map(|(id, it)| Some((id, it.round_trip.lock().estimate(now)?))).collect()
     }
 }
 

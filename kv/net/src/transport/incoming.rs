@@ -14,6 +14,7 @@ use tokio::time::timeout;
 
 use super::others::Others;
 use super::repeats::Repeats;
+use super::round_trip::{self, RoundTrip};
 use super::wire::{self, Reader, WireError, Writer};
 use super::{Deliver, Incoming, Kind, Payload, PeerMetrics, PeersOptions, STRANGER};
 use crate::stream::Stream;
@@ -146,8 +147,7 @@ impl Tasks {
         let (older, turn) = self.newest.remove(&key).unzip();
         older.iter().for_each(AbortHandle::abort);
         let turn = turn.unwrap_or_default();
-        let task =
-            self.receivers.spawn(take(hello.from, shared, Arc::clone(&turn), reader, writer));
+        let task = self.receivers.spawn(take(hello, shared, Arc::clone(&turn), reader, writer));
         self.newest.insert(key, (task, turn));
     }
 }
@@ -203,20 +203,24 @@ async fn answer<M: Payload>(
 
 /// Receives messages of a node until the connection ends, and logs the reason.
 async fn take<M: Payload>(
-    from: u64,
+    hello: PeerHello,
     shared: Arc<Shared<M>>,
     turn: Turn,
     mut reader: Reader,
     writer: Writer,
 ) {
-    let options = &shared.others.options;
+    let (from, options) = (hello.from, &shared.others.options);
     reader.frame_bytes_max = options.frame_bytes_max;
     let _turn = turn.lock().await;
     shared.metrics.receiving.inc();
     let _receiving = Receiving(&shared.metrics);
+    let trip = shared.others.get(from).filter(|_| !hello.snapshots).map(|lanes| lanes.round_trip);
+    // The node may have started again, also with another release.
+    trip.iter().for_each(|it| *it.lock() = RoundTrip::default());
+    let trip = trip.as_deref().filter(|_| round_trip::is_announced(&hello));
     let error = tokio::select! {
-        error = read(from, &shared, reader) => error,
-        error = live(options, writer) => error,
+        error = read(from, &shared, reader, trip) => error,
+        error = live(options, writer, trip) => error,
     };
     let reason = error.to_string();
     if let Some(repeated) = shared.say(from, &reason) {
@@ -225,7 +229,12 @@ async fn take<M: Payload>(
     }
 }
 
-async fn read<M: Payload>(from: u64, shared: &Shared<M>, mut reader: Reader) -> WireError {
+async fn read<M: Payload>(
+    from: u64,
+    shared: &Shared<M>,
+    mut reader: Reader,
+    trip: Option<&Mutex<RoundTrip>>,
+) -> WireError {
     // A node without messages is silent, so only the loss of the connection ends the wait.
     let patience = Duration::from_secs(24 * 3600);
     loop {
@@ -240,17 +249,23 @@ async fn read<M: Payload>(from: u64, shared: &Shared<M>, mut reader: Reader) -> 
                 shared.metrics.received_bytes.inc_by(bytes as u64);
                 (shared.deliver)(Incoming::Messages { from, messages });
             }
+            PeerFrame::Alive => trip.iter().for_each(|it| it.lock().echoed(Instant::now())),
             _ => return WireError::Protocol("that is no message"),
         }
     }
 }
 
 /// Sends signs of life, so that the other side detects soon that the network drops packets.
-async fn live(options: &PeersOptions, mut writer: Writer) -> WireError {
+async fn live(
+    options: &PeersOptions,
+    mut writer: Writer,
+    trip: Option<&Mutex<RoundTrip>>,
+) -> WireError {
     let mut alive = tokio::time::interval(options.patience / 4);
     alive.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     loop {
         alive.tick().await;
+        trip.iter().for_each(|it| it.lock().sent(Instant::now()));
         if let Err(error) = writer.send(&PeerFrame::Alive).await {
             return error;
         }

@@ -8,7 +8,7 @@ use std::time::Duration;
 use proto::peer_frame::PeerHello;
 use tokio::net::TcpStream;
 
-use super::{Kind, STRANGER};
+use super::{Kind, STRANGER, round_trip};
 use crate::tls::{Certificate, Tls};
 
 /// Identity of this node, the other nodes, and limits.
@@ -113,6 +113,9 @@ impl PeersOptions {
             ..PeerHello::default()
         };
         self.policy.introduce(&mut hello);
+        if kind == Kind::Messages {
+            hello.agent = format!("{} {}", hello.agent, round_trip::ANNOUNCEMENT);
+        }
         hello
     }
 

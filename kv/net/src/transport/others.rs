@@ -12,6 +12,7 @@ use tokio::task::AbortHandle;
 
 use super::lane::Lane;
 use super::outgoing::{self, Target};
+use super::round_trip::RoundTrip;
 use super::{Deliver, Incoming, Kind, Payload, PeerMetrics, PeersOptions};
 
 /// Maximum number of known nodes that are no members.
@@ -34,6 +35,8 @@ pub(super) struct Lanes<M: Payload> {
     pub(super) messages: Arc<Lane<M>>,
     /// For large messages that may be delayed.
     pub(super) bulk: Arc<Lane<M>>,
+    /// Of the connection over which it sends its messages.
+    pub(super) round_trip: Arc<Mutex<RoundTrip>>,
     address: Arc<Mutex<String>>,
     /// Counts the nodes in the order in which they became known.
     number: u64,
@@ -52,6 +55,7 @@ impl<M: Payload> Clone for Lanes<M> {
         Lanes {
             messages: Arc::clone(&self.messages),
             bulk: Arc::clone(&self.bulk),
+            round_trip: Arc::clone(&self.round_trip),
             address: Arc::clone(&self.address),
             number: self.number,
             tasks: self.tasks.clone(),
@@ -111,7 +115,8 @@ impl<M: Payload> Others<M> {
             Some(run(Kind::Messages, &messages, Arc::clone(&self.deliver))),
             self.options.has_bulk.then(|| run(Kind::Bulk, &bulk, Arc::new(drop))),
         ];
-        known.insert(id, Lanes { messages, bulk, address, number, tasks });
+        let round_trip = Arc::default();
+        known.insert(id, Lanes { messages, bulk, round_trip, address, number, tasks });
         // The handler may send.
         drop(known);
         if let Some(id) = disconnected {

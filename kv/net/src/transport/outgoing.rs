@@ -7,11 +7,12 @@ use std::time::Instant;
 use bytes::{Bytes, BytesMut};
 use parking_lot::Mutex;
 use proto::peer_frame::{PeerFrame, PeerHello, encode_messages};
+use tokio::sync::Semaphore;
 
 use super::lane::Lane;
 use super::repeats::Repeats;
 use super::wire::{self, Reader, WireError, Writer};
-use super::{Deliver, Incoming, Kind, Payload, PeersOptions};
+use super::{Deliver, Incoming, Kind, Payload, PeersOptions, round_trip};
 use crate::backoff::Backoff;
 use crate::stream::Stream;
 
@@ -52,6 +53,7 @@ pub(super) async fn run<M: Payload>(
         let error = match connect(&target, &options).await {
             Err(error) => error,
             Ok((reader, writer, hello)) => {
+                let echoes = target.kind == Kind::Messages && round_trip::is_announced(&hello);
                 let native = hello.native;
                 let failures = backoff.failures();
                 backoff.reset();
@@ -61,7 +63,7 @@ pub(super) async fn run<M: Payload>(
                 let native = (!native.is_empty()).then_some(native);
                 let address = target.address.lock().clone();
                 deliver(Incoming::Connected { node: id, native, address });
-                let error = drive(&lane, &options, reader, writer).await;
+                let error = drive(&lane, &options, (reader, writer), echoes).await;
                 lane.close();
                 deliver(Incoming::Disconnected(id));
                 error
@@ -143,12 +145,14 @@ async fn connect(
 async fn drive<M: Payload>(
     lane: &Lane<M>,
     options: &PeersOptions,
-    reader: Reader,
-    writer: Writer,
+    (reader, writer): (Reader, Writer),
+    echoes: bool,
 ) -> WireError {
+    // A permit for each keep-alive that is to be echoed.
+    let owed = Semaphore::new(0);
     tokio::select! {
-        error = write(lane, options, writer) => error,
-        error = listen(options, reader) => error,
+        error = write(lane, options, writer, &owed) => error,
+        error = listen(options, reader, echoes.then_some(&owed)) => error,
     }
 }
 
@@ -156,9 +160,20 @@ async fn write<M: Payload>(
     lane: &Lane<M>,
     options: &PeersOptions,
     mut writer: Writer,
+    owed: &Semaphore,
 ) -> WireError {
     loop {
-        let messages = lane.take().await;
+        let messages = tokio::select! {
+            biased;
+            Ok(echo) = owed.acquire() => {
+                echo.forget();
+                match writer.send(&PeerFrame::Alive).await {
+                    Ok(()) => continue,
+                    Err(error) => return error,
+                }
+            }
+            messages = lane.take() => messages,
+        };
         encode(&messages, options.frame_bytes_max, &mut writer.out);
         match writer.flush().await {
             Err(error) => return error,
@@ -186,10 +201,10 @@ fn encode<M: Payload>(messages: &[M], frame_bytes_max: usize, out: &mut BytesMut
 }
 
 /// Receives signs of life of the other side.
-async fn listen(options: &PeersOptions, mut reader: Reader) -> WireError {
+async fn listen(options: &PeersOptions, mut reader: Reader, owed: Option<&Semaphore>) -> WireError {
     loop {
         match reader.next(options.patience).await {
-            Ok(PeerFrame::Alive) => {}
+            Ok(PeerFrame::Alive) => owed.iter().for_each(|it| it.add_permits(1)),
             Ok(_) => return WireError::Protocol("it was not asked for that"),
             Err(error) => return error,
         }

@@ -1,5 +1,6 @@
-//! Hostile callers at the port of a node.
+//! The connections of a node: hostile callers, and round trips.
 
+use std::collections::BTreeMap;
 use std::net::TcpListener;
 use std::sync::Arc;
 use std::time::Duration;
@@ -116,6 +117,52 @@ async fn silent_callers_do_not_keep_a_member_out() {
     }
     assert_eq!(victim.talk(None, &frames(hello(2, ""))).await.0, 2);
     assert!(crowd[0].read_u8().await.is_err(), "the oldest is closed");
+}
+
+#[test]
+fn round_trips_are_timed_by_the_echoes_of_keep_alives() {
+    let runtime = tokio::runtime::Runtime::new().unwrap();
+    let listeners = [1, 2].map(|id| (id, TcpListener::bind("127.0.0.1:0").unwrap()));
+    let address = |(id, it): &(u64, TcpListener)| (*id, it.local_addr().unwrap().to_string());
+    let members: BTreeMap<u64, String> = listeners.iter().map(address).collect();
+    let [one, _two] = listeners.map(|(id, listener)| {
+        let options = PeersOptions::new(1, id, members.clone());
+        Peers::<Bytes>::start(runtime.handle(), listener, options, Arc::new(drop)).unwrap()
+    });
+    // The age of a keep-alive without an echo would only grow.
+    let mut before = None;
+    testkit::wait_until("a time that stays", || {
+        let now = one.round_trips().get(&2).copied();
+        std::mem::replace(&mut before, now) == now && now.is_some()
+    });
+}
+
+#[tokio::test]
+async fn only_a_node_that_has_announced_echoes_is_sent_them() {
+    for (agent, is_echoed) in [("tinykv-net 0.1.1", false), ("tinykv-net 0.1.1 +echo", true)] {
+        let callee = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let Victim { _peers: caller, .. } = Victim::start(None);
+        caller.meet(3, &callee.local_addr().unwrap().to_string());
+        let (mut socket, mut bytes) = (callee.accept().await.unwrap().0, BytesMut::new());
+        let welcome = PeerHello { agent: agent.into(), ..hello(3, "127.0.0.1:1") };
+        for frame in [PeerFrame::Welcome(welcome), PeerFrame::Alive] {
+            frame.encode(usize::MAX, &mut bytes).unwrap();
+        }
+        socket.write_all_buf(&mut bytes).await.unwrap();
+        caller.room(3).await;
+        // The second message leaves after the keep-alive was read, and an echo would go before it.
+        let mut frames = Vec::new();
+        for message in ["one", "two"].map(Bytes::from) {
+            assert!(caller.send(3, vec![message.clone()]).is_empty());
+            while frames.last() != Some(&PeerFrame::Messages(vec![message.clone()])) {
+                match PeerFrame::decode(&mut bytes, usize::MAX).unwrap() {
+                    Some(frame) => frames.push(frame),
+                    None => assert_ne!(socket.read_buf(&mut bytes).await.unwrap(), 0),
+                }
+            }
+        }
+        assert_eq!(frames.contains(&PeerFrame::Alive), is_echoed, "{frames:?}");
+    }
 }
 
 #[tokio::test]
