@@ -74,6 +74,7 @@ mod deadlocks;
 mod error;
 mod garbage;
 mod ids;
+mod laggards;
 mod leadership;
 mod liveness;
 mod operator;

@@ -8,6 +8,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use proto::monitor::Pulse;
 use proto::peer::{RegionId, StoreId};
 
+use crate::laggards::Laggards;
+
 /// Time without a heartbeat or a pulse after which a store is silent. Each comes once a second.
 pub(crate) const SILENT_MS: u64 = 3500;
 
@@ -20,6 +22,7 @@ pub(crate) struct Liveness {
     /// Time for which this leader has listened.
     now_ms: u64,
     by_store: BTreeMap<StoreId, Signs>,
+    laggards: Laggards,
 }
 
 #[derive(Debug, Default)]
@@ -31,11 +34,15 @@ struct Signs {
     damaged: BTreeSet<RegionId>,
     reserve_bytes: u64,
     has_slow_disk: bool,
+    laggards: Vec<StoreId>,
 }
 
 impl Liveness {
     pub(crate) fn tick(&mut self, elapsed_ms: u64) {
-        self.now_ms += elapsed_ms.min(STEP_MS_MAX);
+        let elapsed_ms = elapsed_ms.min(STEP_MS_MAX);
+        self.now_ms += elapsed_ms;
+        let heard = self.by_store.values().filter(|it| self.now_ms - it.heard_ms < SILENT_MS);
+        self.laggards.tick(elapsed_ms, heard.map(|it| &it.laggards[..]));
     }
 
     /// Records a registration or a heartbeat.
@@ -52,6 +59,7 @@ impl Liveness {
             damaged: pulse.damaged.into_iter().collect(),
             reserve_bytes: pulse.reserve_bytes,
             has_slow_disk: pulse.has_slow_disk,
+            laggards: pulse.laggards,
         };
         self.by_store.insert(pulse.store, signs);
     }
@@ -87,6 +95,11 @@ impl Liveness {
     /// Whether a store has reported that its disk is too slow for a leader, and is not silent since.
     pub(crate) fn has_slow_disk(&self, store: StoreId) -> bool {
         !self.is_silent(store) && self.by_store.get(&store).is_some_and(|it| it.has_slow_disk)
+    }
+
+    /// Whether most other stores have found for seconds that a store answers late.
+    pub(crate) fn is_laggard(&self, store: StoreId) -> bool {
+        self.laggards.contains(store)
     }
 
     /// Whether a store has reported that its data of a region is damaged.

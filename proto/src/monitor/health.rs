@@ -32,6 +32,8 @@ pub struct Pulse {
     pub reserve_bytes: u64,
     /// Whether it should lead nothing, since its disk is slower than that of other stores.
     pub has_slow_disk: bool,
+    /// The stores that answer it much later than most others do.
+    pub laggards: Vec<StoreId>,
 }
 
 impl Pulse {

@@ -61,6 +61,8 @@ impl Leadership {
         let short: BTreeSet<StoreId> = members.iter().copied().filter(is_short).collect();
         let slow: BTreeSet<StoreId> =
             members.iter().copied().filter(|store| self.liveness.has_slow_disk(*store)).collect();
+        let lags = |store: &StoreId| self.liveness.is_laggard(*store) && !silent.contains(store);
+        let laggards: BTreeSet<StoreId> = members.iter().copied().filter(lags).collect();
         let mut survey = Survey::new(self, silent);
         let mut health = Health::default();
         if !state.is_founded {
@@ -107,6 +109,7 @@ impl Leadership {
             name(&survey.damaged, "holding damaged data"),
             name(&short, "short of disk space"),
             name(&slow, "slow to write to disk"),
+            name(&laggards, "slow to answer the others"),
             (stores < replicas)
                 .then(|| format!("{} cannot hold {replicas} replicas", count(stores, "store"))),
             health.gc_stall.as_ref().map(|cause| format!("garbage collection is stalled: {cause}")),

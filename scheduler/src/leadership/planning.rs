@@ -81,6 +81,9 @@ impl Leadership {
         if is_optional && self.liveness.has_slow_disk(target) {
             return Some((OperatorEnd::Cancelled, format!("store {target} has a slow disk")));
         }
+        if is_optional && config.balance_leaders && self.liveness.is_laggard(target) {
+            return Some((OperatorEnd::Cancelled, format!("store {target} answers late")));
+        }
         let Action::Merge { source } = step else { return None };
         let region = self.regions.get(operator.region())?.region();
         let fits = self.regions.get(*source).is_some_and(|it| can_merge(region, it.region()));

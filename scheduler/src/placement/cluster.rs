@@ -27,6 +27,7 @@ pub(crate) struct Row {
     pub(crate) state: StoreState,
     /// Whether it has reported recently. A draining store may be silent.
     pub(crate) is_heard: bool,
+    /// Whether it should lead nothing: a person has asked for that, or it answers the other stores late.
     pub(crate) evicts_leaders: bool,
     /// Whether it gives up its leaderships for lack of disk space.
     is_short: bool,
@@ -135,7 +136,8 @@ impl<'a> Cluster<'a> {
                 store: *id,
                 state: store.state(record, config, now_ms),
                 is_heard: store.is_heard(config, now_ms),
-                evicts_leaders: record.evicts_leaders,
+                evicts_leaders: record.evicts_leaders
+                    || config.balance_leaders && liveness.is_laggard(*id),
                 is_short: store.is_short,
                 is_slow: liveness.has_slow_disk(*id),
                 place: places.of(*id),

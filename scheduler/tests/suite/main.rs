@@ -5,6 +5,7 @@ mod balance;
 mod by_hand;
 mod faults;
 mod health;
+mod laggards;
 mod leading;
 mod members;
 mod merge;
