@@ -34,15 +34,14 @@ struct Signs {
     damaged: BTreeSet<RegionId>,
     reserve_bytes: u64,
     has_slow_disk: bool,
-    laggards: Vec<StoreId>,
+    round_trips: Vec<(StoreId, u64)>,
 }
 
 impl Liveness {
     pub(crate) fn tick(&mut self, elapsed_ms: u64) {
-        let elapsed_ms = elapsed_ms.min(STEP_MS_MAX);
-        self.now_ms += elapsed_ms;
-        let heard = self.by_store.values().filter(|it| self.now_ms - it.heard_ms < SILENT_MS);
-        self.laggards.tick(elapsed_ms, heard.map(|it| &it.laggards[..]));
+        self.now_ms += elapsed_ms.min(STEP_MS_MAX);
+        let heard = self.by_store.iter().filter(|(_, it)| self.now_ms - it.heard_ms < SILENT_MS);
+        self.laggards.tick(self.now_ms, heard.map(|(store, it)| (*store, &it.round_trips[..])));
     }
 
     /// Records a registration or a heartbeat.
@@ -59,7 +58,7 @@ impl Liveness {
             damaged: pulse.damaged.into_iter().collect(),
             reserve_bytes: pulse.reserve_bytes,
             has_slow_disk: pulse.has_slow_disk,
-            laggards: pulse.laggards,
+            round_trips: pulse.round_trips,
         };
         self.by_store.insert(pulse.store, signs);
     }
@@ -97,7 +96,7 @@ impl Liveness {
         !self.is_silent(store) && self.by_store.get(&store).is_some_and(|it| it.has_slow_disk)
     }
 
-    /// Whether most other stores have found for seconds that a store answers late.
+    /// Whether the round trips between a store and most others have stood out for seconds.
     pub(crate) fn is_laggard(&self, store: StoreId) -> bool {
         self.laggards.contains(store)
     }

@@ -32,8 +32,8 @@ pub struct Pulse {
     pub reserve_bytes: u64,
     /// Whether it should lead nothing, since its disk is slower than that of other stores.
     pub has_slow_disk: bool,
-    /// The stores that answer it much later than most others do.
-    pub laggards: Vec<StoreId>,
+    /// The stores to which a round trip takes 10 ms or more, each with its milliseconds.
+    pub round_trips: Vec<(StoreId, u64)>,
 }
 
 impl Pulse {

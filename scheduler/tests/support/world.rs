@@ -58,8 +58,8 @@ pub struct SimStore {
     pub reserve_bytes: u64,
     /// Stores to which its pulses report no connection, although they run.
     pub unreachable: BTreeSet<StoreId>,
-    /// Stores that its pulses name for late answers.
-    pub laggards: Vec<StoreId>,
+    /// The round trips in its pulses.
+    pub round_trips: Vec<(StoreId, u64)>,
 }
 
 impl SimStore {
@@ -148,7 +148,7 @@ impl World {
             disk_bytes: DISK_BYTES,
             reserve_bytes: 0,
             unreachable: BTreeSet::new(),
-            laggards: Vec::new(),
+            round_trips: Vec::new(),
         };
         self.stores.insert(store, new);
         self.heartbeats.insert((next_ms, store));
@@ -336,7 +336,7 @@ impl World {
             let unreachable = if store.is_cut_off { &all } else { &away };
             pulse.unreachable = unreachable.iter().copied().filter(|it| it != id).collect();
             pulse.unreachable.extend(&store.unreachable);
-            pulse.laggards.clone_from(&store.laggards);
+            pulse.round_trips.clone_from(&store.round_trips);
             pulse.reserve_bytes = store.reserve_bytes;
             let leads = |it: &(RegionId, u64)| self.regions[&it.0].report.leader.store == *id;
             pulse.commands = self.commands.clone().into_iter().filter(leads).collect();

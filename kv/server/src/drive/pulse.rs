@@ -27,8 +27,8 @@ const ELECTION: Duration = Duration::from_millis(1500);
 /// Maximum number of regions in each list of a pulse.
 const REGIONS_MAX: usize = 10_000;
 
-/// A store is a laggard if a round trip to it takes this much more than twice the usual time.
-const LAG: Duration = Duration::from_millis(100);
+/// Shorter round trips are not reported, so that a pulse within one data centre lists none.
+const ROUND_TRIP_MIN: Duration = Duration::from_millis(10);
 
 /// The state of the node that goes into the next pulse.
 #[derive(Debug, Default)]
@@ -132,7 +132,8 @@ impl Pulses {
         let mut pulse = self.own.clone();
         let lost = self.peers.status().into_iter().filter(|peer| !peer.connected);
         pulse.unreachable = lost.map(|peer| StoreId(peer.id)).collect();
-        pulse.laggards = laggards(&self.peers.round_trips());
+        let far = self.peers.round_trips().into_iter().filter(|it| it.1 >= ROUND_TRIP_MIN);
+        pulse.round_trips = far.map(|(id, time)| (StoreId(id), time.as_millis() as u64)).collect();
         pulse.leaderless = self.vitals.overdue();
         pulse.damaged = self.vitals.damaged.lock().iter().copied().take(REGIONS_MAX).collect();
         let commands = std::mem::take(&mut *self.vitals.commands.lock());
@@ -140,36 +141,5 @@ impl Pulses {
         pulse.reserve_bytes = self.vitals.reserve_bytes.load(Relaxed);
         pulse.has_slow_disk = self.vitals.has_slow_disk.load(Relaxed);
         pulse
-    }
-}
-
-/// Returns the stores whose round trips stand out. A store that is slow itself sees no difference, and names none.
-fn laggards(round_trips: &BTreeMap<u64, Duration>) -> Vec<StoreId> {
-    let mut times: Vec<Duration> = round_trips.values().copied().collect();
-    times.sort_unstable();
-    let usual = times.get(times.len().saturating_sub(1) / 2).copied().unwrap_or_default();
-    round_trips.iter().filter(|it| *it.1 >= 2 * usual + LAG).map(|it| StoreId(*it.0)).collect()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_a_minority_that_stands_out_lags() {
-        for (millis, named) in [
-            (&[][..], &[][..]),
-            (&[900], &[]),
-            (&[1, 90], &[]),
-            (&[200, 1], &[0]),
-            (&[200, 200, 400], &[]),
-            (&[1, 200, 1, 200], &[1, 3]),
-            (&[0, 0, 150, 150, 150, 150, 150, 150], &[]),
-            (&[0, 0, 20, 20, 20, 150, 150, 150], &[5, 6, 7]),
-        ] {
-            let round_trips = (0..).zip(millis.iter().copied().map(Duration::from_millis));
-            let found = Vec::from_iter(laggards(&round_trips.collect()).iter().map(|it| it.0));
-            assert_eq!(found, named, "{millis:?}");
-        }
     }
 }
