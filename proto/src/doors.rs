@@ -29,6 +29,10 @@ pub enum DoorMessage {
     Release(Ticket),
     /// Keyspace events to publish: the name of each, and its key.
     Events(Vec<(Bytes, Key)>),
+    /// Asks for a lease on the receiver's subscriptions, under a number. One that has too many does not answer.
+    AskLease(u64),
+    /// The lease with a number: all names that have subscribers at the sender.
+    Lease(u64, Vec<(Topic, Bytes)>),
 }
 
 /// Names with a number each.
@@ -62,6 +66,8 @@ pub enum Question {
     FlushScripts,
     /// Sets the classes of keyspace events that are published, unless they were set later than the ticket.
     Notify(String, Ticket),
+    /// Ends the leases that the sender has granted, and those that are on their way.
+    EndLease,
 }
 
 impl DoorMessage {
@@ -87,7 +93,12 @@ impl DoorMessage {
             DoorMessage::Events(events) => {
                 events.iter().map(|(name, (_, key))| name.len() + key.len() + EACH).sum()
             }
-            DoorMessage::Ask(_, Question::FlushScripts | Question::Notify(..))
+            DoorMessage::Lease(_, names) => names.iter().map(|it| it.1.len() + EACH).sum(),
+            DoorMessage::Ask(
+                _,
+                Question::FlushScripts | Question::Notify(..) | Question::EndLease,
+            )
+            | DoorMessage::AskLease(_)
             | DoorMessage::Release(_) => 0,
         }
     }

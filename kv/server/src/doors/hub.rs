@@ -3,7 +3,9 @@
 //! All of it is in memory, and none of it guards data: what a client takes from a list, or a script writes, is decided by
 //! the node alone. The hub tells clients when to try.
 
+mod audiences;
 mod channels;
+mod leases;
 mod monitors;
 mod notifier;
 mod relay;
@@ -32,6 +34,8 @@ pub(crate) use runs::{Run, Runs};
 pub(crate) use scripts::Scripts;
 pub(crate) use waiters::{Baton, Handover, Place, Rivalry, Unblocked, Waiters, Wake};
 
+use self::audiences::Audiences;
+use self::leases::Leases;
 use crate::clock::Clock;
 use crate::config::Config;
 use crate::drive::Mode;
@@ -56,6 +60,8 @@ pub(crate) struct Hub {
     pub(crate) libraries: Scripts,
     pub(crate) runs: Runs,
     pub(crate) notifier: Notifier,
+    audiences: Arc<Audiences>,
+    leases: Leases,
     /// The keys that the node removes, until [`Hub::follow`] takes it.
     removals: Mutex<Option<UnboundedReceiver<Removed>>>,
 }
@@ -73,8 +79,16 @@ impl Hub {
         };
         let relay = Arc::new(Relay::new(cluster, config.store_id, Arc::clone(clock)));
         let (channels, classes) = (Arc::default(), config.notify_keyspace_events);
+        let audiences = Arc::new(Audiences::new(Arc::clone(&relay)));
         Hub {
-            notifier: Notifier::new(Arc::clone(&relay), Arc::clone(&channels), classes),
+            notifier: Notifier::new(
+                Arc::clone(&relay),
+                Arc::clone(&channels),
+                Arc::clone(&audiences),
+                classes,
+            ),
+            audiences,
+            leases: Leases::new(Arc::clone(&relay), Arc::clone(&channels)),
             removals: Mutex::new(Some(removals)),
             channels,
             monitors: Arc::default(),
@@ -111,7 +125,12 @@ impl Hub {
     async fn follow_stores(&self) {
         while let Some((from, message)) = self.relay.receive().await {
             match message {
+                DoorMessage::AskLease(number) => self.leases.grant(from, number),
+                DoorMessage::Lease(number, names) => self.audiences.granted(from, number, names),
                 DoorMessage::Ask(id, question) => {
+                    if question == Question::EndLease {
+                        self.audiences.ended(from);
+                    }
                     self.relay.send(from, DoorMessage::Answer(id, self.answer(&question)))
                 }
                 DoorMessage::Answer(id, counts) => self.relay.answered(from, id, counts),
@@ -123,17 +142,29 @@ impl Hub {
                 DoorMessage::Release(ticket) => self.reservations.release(ticket),
                 DoorMessage::Events(events) => {
                     let event = |(name, (cf, key))| Some((name, (Cf::from_number(cf)?, key)));
-                    events.into_iter().filter_map(event).for_each(|it| self.notifier.deliver(&it));
+                    events
+                        .into_iter()
+                        .filter_map(event)
+                        .for_each(|it| drop(self.notifier.deliver(&it)));
                 }
                 _ => {}
             }
         }
     }
 
-    /// Asks this store and all others that answer in time.
+    /// Returns once the publications of all stores reach the subscriptions that this one has now.
+    pub(crate) async fn announce_subscriptions(&self) {
+        self.leases.end_outdated().await;
+    }
+
+    /// Asks this store and all others that answer in time. A publication goes only to those that may have a receiver.
     pub(crate) async fn ask(&self, question: Question) -> Counts {
         let mut counts = self.answer(&question);
-        counts.extend(self.relay.ask(question).await);
+        let stores = match &question {
+            Question::Publish(topic, name, _) => self.audiences.stores(|it| it.hears(*topic, name)),
+            _ => self.relay.stores(),
+        };
+        counts.extend(self.relay.ask(stores, question).await);
         counts
     }
 

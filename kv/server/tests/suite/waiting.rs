@@ -114,6 +114,42 @@ fn a_publication_reaches_the_subscribers_of_all_stores() {
     channel.expect("GET a", "only (P|S)SUBSCRIBE");
 }
 
+/// Waits until a command at store 1, with a large last argument, sends store 2 nothing.
+fn pass_by(cluster: &Cluster, command: &[&[u8]]) {
+    let (mut client, large) = (cluster.client(1), vec![b'x'; 50_000]);
+    let received = || cluster.metric(2, "tinykv_peer_received_bytes_total");
+    wait_until("store 2 is left out", || {
+        // The answer of store 2 comes after all that was sent to it before.
+        let is_heard = client.run("PUBSUB NUMSUB there") == "[\"there\", 1]";
+        let before = received();
+        client.run_words(&[command, &[&large]].concat());
+        is_heard
+            && client.run("PUBSUB NUMSUB there") == "[\"there\", 1]"
+            && received() - before < 50_000.0
+    });
+}
+
+#[test]
+fn a_store_gets_publications_only_from_the_moment_that_it_has_a_subscriber() {
+    let cluster = Cluster::start(3, &FLAGS);
+    let (mut subscriber, mut publisher) = (cluster.client(2), cluster.client(1));
+    subscriber.run("HELLO 3");
+    subscriber.run("SUBSCRIBE there");
+    // What store 2 tells store 1 comes late.
+    cluster.proxies[&(2, 1)].delay(Duration::from_millis(30));
+    for (subscription, publication) in [
+        (&["SUBSCRIBE a"][..], "PUBLISH a"),
+        (&["PSUBSCRIBE b*"], "PUBLISH bb"),
+        (&["SSUBSCRIBE c"], "SPUBLISH c"),
+        (&["MULTI", "SUBSCRIBE d", "EXEC"], "PUBLISH d"),
+    ] {
+        pass_by(&cluster, &Vec::from_iter(publication.split(' ').map(str::as_bytes)));
+        subscription.iter().for_each(|it| drop(subscriber.run(it)));
+        assert_eq!(publisher.run(&format!("{publication} hello")), "1", "{subscription:?}");
+        assert!(next(&mut subscriber).contains("hello"));
+    }
+}
+
 #[test]
 fn a_subscriber_that_does_not_read_is_cut_off() {
     let running = start::start_memory(&["--write-timeout=10m"]);

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
 
 use bytes::Bytes;
 use parking_lot::{Mutex, RwLock};
@@ -17,6 +18,11 @@ pub(crate) const QUEUED_BYTES_MAX: usize = 32 << 20;
 /// Bytes that a publication takes in a queue beside its own.
 const PUBLICATION_BYTES: usize = 128;
 
+/// Bytes that a name takes in a list beside its own.
+const NAME_BYTES: usize = 16;
+
+const TOPICS: [Topic; 3] = [Topic::Channel, Topic::Pattern, Topic::Shard];
+
 /// The queues of the subscribers of each name, by the ids of their connections.
 type Table = BTreeMap<Bytes, BTreeMap<u64, Arc<Queue>>>;
 
@@ -24,6 +30,8 @@ type Table = BTreeMap<Bytes, BTreeMap<u64, Arc<Queue>>>;
 #[derive(Debug, Default)]
 pub(crate) struct Channels {
     tables: RwLock<[Table; 3]>,
+    /// Changed under the lock of the tables.
+    additions: AtomicU64,
 }
 
 /// A message for a subscriber.
@@ -98,6 +106,23 @@ impl Channels {
         matching.map(|(name, queues)| (name.clone(), queues.len() as u64)).collect()
     }
 
+    /// Returns all names that have subscribers, unless they take more than a number of bytes.
+    pub(super) fn names(&self, mut bytes_max: usize) -> Option<Vec<(Topic, Bytes)>> {
+        let (tables, mut names) = (self.tables.read(), Vec::new());
+        for topic in TOPICS {
+            for name in tables[topic as usize].keys() {
+                bytes_max = bytes_max.checked_sub(name.len() + NAME_BYTES)?;
+                names.push((topic, name.clone()));
+            }
+        }
+        Some(names)
+    }
+
+    /// Returns the number of times that a name has got its first subscriber.
+    pub(super) fn additions(&self) -> u64 {
+        self.additions.load(SeqCst)
+    }
+
     /// Returns the number of names that have subscribers here.
     pub(crate) fn len(&self, topic: Topic) -> usize {
         self.tables.read()[topic as usize].len()
@@ -146,7 +171,10 @@ impl Subscriber {
         let (name, queue) = (Bytes::copy_from_slice(name), Arc::clone(&self.queue));
         self.channels.tables.write()[topic as usize]
             .entry(name.clone())
-            .or_default()
+            .or_insert_with(|| {
+                self.channels.additions.fetch_add(1, SeqCst);
+                BTreeMap::new()
+            })
             .insert(queue.connection.id, queue);
         self.names[topic as usize].insert(name);
         self.show();
@@ -180,7 +208,7 @@ impl Subscriber {
 
 impl Drop for Subscriber {
     fn drop(&mut self) {
-        for topic in [Topic::Channel, Topic::Pattern, Topic::Shard] {
+        for topic in TOPICS {
             for name in std::mem::take(&mut self.names[topic as usize]) {
                 self.unsubscribe(topic, &name);
             }

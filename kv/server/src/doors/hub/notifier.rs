@@ -10,6 +10,7 @@ use proto::doors::{DoorMessage, Question, Ticket, Topic};
 use types::events::Event;
 use types::layout;
 
+use super::audiences::Audiences;
 use super::channels::Channels;
 use super::relay::Relay;
 use crate::config::EventClasses;
@@ -17,11 +18,12 @@ use crate::config::EventClasses;
 /// Number of events in a message. With the longest keys it stays below the limit of the relay.
 const MESSAGE_EVENTS_MAX: usize = 100;
 
-/// Publishes events to the subscribers of this store, and sends them to the others.
+/// Publishes events to the subscribers of this store, and sends them to the others that may have some.
 #[derive(Debug)]
 pub(crate) struct Notifier {
     relay: Arc<Relay>,
     channels: Arc<Channels>,
+    audiences: Arc<Audiences>,
     classes: AtomicU16,
     /// When `CONFIG SET` last changed the classes, at any store.
     changed: Mutex<Option<Ticket>>,
@@ -33,10 +35,11 @@ impl Notifier {
     pub(super) fn new(
         relay: Arc<Relay>,
         channels: Arc<Channels>,
+        audiences: Arc<Audiences>,
         classes: EventClasses,
     ) -> Notifier {
         let (classes, changed, expired) = (classes.0.into(), Mutex::default(), AtomicU64::new(0));
-        Notifier { relay, channels, classes, changed, expired }
+        Notifier { relay, channels, audiences, classes, changed, expired }
     }
 
     pub(crate) fn classes(&self) -> EventClasses {
@@ -73,10 +76,15 @@ impl Notifier {
         let classes = self.classes();
         events.retain(|(name, _)| classes.includes(name));
         for events in events.chunks(MESSAGE_EVENTS_MAX) {
-            events.iter().for_each(|event| self.deliver(event));
-            let sent =
-                events.iter().map(|(name, (cf, key))| (name.clone(), (*cf as u8, key.clone())));
-            self.relay.broadcast(&DoorMessage::Events(sent.collect()));
+            let channels: Vec<Bytes> = events.iter().flat_map(|it| self.deliver(it)).collect();
+            let stores = self
+                .audiences
+                .stores(|audience| channels.iter().any(|it| audience.hears(Topic::Channel, it)));
+            for store in stores {
+                let sent =
+                    events.iter().map(|(name, (cf, key))| (name.clone(), (*cf as u8, key.clone())));
+                self.relay.send(store, DoorMessage::Events(sent.collect()));
+            }
         }
     }
 
@@ -88,14 +96,17 @@ impl Notifier {
         self.publish(keys.into_iter().map(|key| (name.into(), key)).collect());
     }
 
-    /// Publishes an event to the subscribers of this store.
-    pub(super) fn deliver(&self, (event, key): &Event) {
-        let Some((database, name)) = layout::name(key) else { return };
+    /// Publishes an event to the subscribers of this store. Returns its channels.
+    pub(super) fn deliver(&self, (event, key): &Event) -> Vec<Bytes> {
+        let Some((database, name)) = layout::name(key) else { return Vec::new() };
         let kinds = [('K', "keyspace", &name, event), ('E', "keyevent", event, &name)];
+        let mut channels = Vec::new();
         for (_, kind, subject, message) in kinds.into_iter().filter(|it| self.classes().has(it.0)) {
             let channel =
                 Bytes::from([format!("__{kind}@{database}__:").as_bytes(), subject].concat());
             self.channels.publish(Topic::Channel, &channel, Some(message));
+            channels.push(channel);
         }
+        channels
     }
 }

@@ -93,35 +93,55 @@ impl Relay {
         }
     }
 
-    /// Sends a message to the connected stores that read it, and returns them.
-    pub(super) fn broadcast(&self, message: &DoorMessage) -> BTreeSet<u64> {
+    /// Returns the connected stores that read these messages.
+    pub(super) fn stores(&self) -> BTreeSet<u64> {
         let Some(cluster) = &self.cluster else { return BTreeSet::new() };
         let connected =
             cluster.peers.status().into_iter().filter(|it| it.connected).map(|it| it.id);
-        let stores: BTreeSet<u64> =
-            connected.filter(|it| cluster.gossip.releases.has_collections(*it)).collect();
-        stores.iter().for_each(|store| self.send(*store, message.clone()));
-        stores
+        connected.filter(|it| cluster.gossip.releases.has_collections(*it)).collect()
     }
 
-    /// Asks the other stores, and returns all answers that come in time.
-    pub(super) async fn ask(&self, question: Question) -> Counts {
-        if self.cluster.is_none() {
+    /// Sends a message to all of those.
+    pub(super) fn broadcast(&self, message: &DoorMessage) {
+        self.stores().into_iter().for_each(|store| self.send(store, message.clone()));
+    }
+
+    /// Asks some stores, and returns all answers that come in time.
+    pub(super) async fn ask(&self, stores: BTreeSet<u64>, question: Question) -> Counts {
+        if stores.is_empty() {
             return Vec::new();
         }
+        let mut awaited = &stores - &self.silent.lock();
+        let all =
+            self.exchange(&stores, question, &mut awaited, Instant::now() + ANSWER_TIME).await;
+        self.silent.lock().append(&mut awaited);
+        all
+    }
+
+    /// Asks some stores, and waits until all have answered or a deadline has come, also for silent ones.
+    pub(super) async fn tell(&self, stores: BTreeSet<u64>, question: Question, deadline: Instant) {
+        self.exchange(&stores, question, &mut stores.clone(), deadline).await;
+    }
+
+    /// Sends a question, and collects the answers. Leaves the awaited stores that have missed the deadline.
+    async fn exchange(
+        &self,
+        stores: &BTreeSet<u64>,
+        question: Question,
+        awaited: &mut BTreeSet<u64>,
+        deadline: Instant,
+    ) -> Counts {
         let (asked, (sender, mut answers)) =
             (Asked(self, self.ticket().0), mpsc::unbounded_channel());
         self.asked.lock().insert(asked.1, sender);
-        let mut awaited = self.broadcast(&DoorMessage::Ask(asked.1, question));
-        awaited.retain(|store| !self.silent.lock().contains(store));
-        let (deadline, mut all) = (Instant::now() + ANSWER_TIME, Vec::new());
+        stores.iter().for_each(|it| self.send(*it, DoorMessage::Ask(asked.1, question.clone())));
+        let mut all = Vec::new();
         while !awaited.is_empty()
             && let Ok(Some((from, counts))) = timeout_at(deadline, answers.recv()).await
         {
             awaited.remove(&from);
             all.extend(counts);
         }
-        self.silent.lock().append(&mut awaited);
         all
     }
 

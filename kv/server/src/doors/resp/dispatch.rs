@@ -131,6 +131,10 @@ async fn run_one(
     {
         Box::pin(hub.ask(setting)).await;
     }
+    let may_subscribe = || matches!(spec.name, "subscribe" | "psubscribe" | "ssubscribe" | "exec");
+    if session.subscriber.is_some() && may_subscribe() {
+        Box::pin(hub.announce_subscriptions()).await;
+    }
     if joins_chunk || pipeline.pending().is_some() {
         return true;
     }

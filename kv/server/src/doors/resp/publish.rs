@@ -1,4 +1,4 @@
-//! `PUBLISH` and `PUBSUB`, which ask all stores.
+//! `PUBLISH` and `PUBSUB`, which ask the other stores.
 
 use std::collections::BTreeMap;
 
