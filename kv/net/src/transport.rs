@@ -40,7 +40,7 @@ pub use metrics::PeerMetrics;
 pub use options::{PeersOptions, Policy};
 pub use outgoing::{call, identify};
 
-use others::{Lanes, Others};
+use others::{Lanes, Others, Source};
 
 /// The id of a caller that is no node.
 pub const STRANGER: u64 = 0;
@@ -169,7 +169,7 @@ impl<M: Payload> Peers<M> {
         let others = Others::new(Arc::clone(&options), Arc::clone(&deliver), Arc::clone(&metrics));
         let others = Arc::new(others);
         for (id, address) in &options.members {
-            others.meet(*id, address);
+            others.meet(*id, address, Source::Application);
         }
         let run = incoming::run(listener, Arc::clone(&others), deliver, Arc::clone(&metrics));
         let listening = runtime.spawn(run).abort_handle();
@@ -230,9 +230,9 @@ impl<M: Payload> Peers<M> {
     }
 
     /// Keeps connections to a node at this `HOST:PORT` from now on, unless the configuration has another
-    /// address.
+    /// address. There is always room for it.
     pub fn meet(&self, node: u64, address: &str) {
-        self.others.meet(node, address);
+        self.others.meet(node, address, Source::Application);
     }
 
     /// Stops connecting to the nodes that are not kept, unless they are connected or in the configuration. One that greets,

@@ -12,7 +12,7 @@ use tokio::sync::oneshot;
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::timeout;
 
-use super::others::Others;
+use super::others::{Others, Source};
 use super::repeats::Repeats;
 use super::round_trip::{self, RoundTrip};
 use super::wire::{self, Reader, WireError, Writer};
@@ -181,7 +181,7 @@ async fn greet<M: Payload>(socket: TcpStream, others: &Others<M>) -> Result<Gree
         return Err(WireError::Refused(reason));
     }
     if hello.from != STRANGER {
-        others.meet(hello.from, &hello.address);
+        others.meet(hello.from, &hello.address, Source::Greeting);
     }
     writer.send(&PeerFrame::Welcome(options.hello(Kind::Messages, hello.from))).await?;
     Ok((hello, reader, writer))

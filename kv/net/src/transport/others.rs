@@ -1,7 +1,7 @@
-//! The other nodes: those of the configuration, and those that have connected since.
+//! The other nodes: those of the configuration, those that the application names, and those that have connected since.
 //!
-//! Without TLS anybody can greet, under any number. So there is always room for one more: of the nodes that are no
-//! members, the one without a connection that greeted first is forgotten, or else the first of all.
+//! Without TLS anybody can greet, under any number. So there is always room for one more: of the nodes that are known only
+//! by their greeting, the one without a connection that greeted first is forgotten, or else the first of all.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -15,7 +15,7 @@ use super::outgoing::{self, Target};
 use super::round_trip::RoundTrip;
 use super::{Deliver, Incoming, Kind, Payload, PeerMetrics, PeersOptions};
 
-/// Maximum number of known nodes that are no members.
+/// Maximum number of nodes that are known only by their greeting.
 const STRANGERS_MAX: usize = 64;
 
 /// All other nodes.
@@ -30,6 +30,13 @@ pub(super) struct Others<M: Payload> {
     members: Arc<Mutex<BTreeSet<u64>>>,
 }
 
+/// The source from which a node is known.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Source {
+    Application,
+    Greeting,
+}
+
 /// Lanes and connections to one node.
 pub(super) struct Lanes<M: Payload> {
     pub(super) messages: Arc<Lane<M>>,
@@ -38,6 +45,7 @@ pub(super) struct Lanes<M: Payload> {
     /// Of the connection over which it sends its messages.
     pub(super) round_trip: Arc<Mutex<RoundTrip>>,
     address: Arc<Mutex<String>>,
+    source: Source,
     /// Counts the nodes in the order in which they became known.
     number: u64,
     /// The tasks that keep the connections.
@@ -57,6 +65,7 @@ impl<M: Payload> Clone for Lanes<M> {
             bulk: Arc::clone(&self.bulk),
             round_trip: Arc::clone(&self.round_trip),
             address: Arc::clone(&self.address),
+            source: self.source,
             number: self.number,
             tasks: self.tasks.clone(),
         }
@@ -89,18 +98,22 @@ impl<M: Payload> Others<M> {
 
     /// Keeps connections to a node from now on. The configuration determines the address of a member;
     /// of another node, its last greeting does.
-    pub(super) fn meet(&self, id: u64, address: &str) {
+    pub(super) fn meet(&self, id: u64, address: &str, source: Source) {
         if id == self.options.id {
             return;
         }
         let mut known = self.known.write();
-        if let Some(lanes) = known.get(&id) {
+        if let Some(lanes) = known.get_mut(&id) {
+            if source == Source::Application {
+                lanes.source = source;
+            }
             if !self.options.members.contains_key(&id) {
                 *lanes.address.lock() = address.to_owned();
             }
             return;
         }
-        let disconnected = self.make_room(&mut known);
+        let disconnected =
+            (source == Source::Greeting).then(|| self.make_room(&mut known)).flatten();
         let number = known.values().map(|lanes| lanes.number + 1).max().unwrap_or(0);
         let lane = || Arc::new(Lane::new(&self.options, Arc::clone(&self.metrics)));
         let address = Arc::new(Mutex::new(address.to_owned()));
@@ -116,7 +129,7 @@ impl<M: Payload> Others<M> {
             self.options.has_bulk.then(|| run(Kind::Bulk, &bulk, Arc::new(drop))),
         ];
         let round_trip = Arc::default();
-        known.insert(id, Lanes { messages, bulk, round_trip, address, number, tasks });
+        known.insert(id, Lanes { messages, bulk, round_trip, address, source, number, tasks });
         // The handler may send.
         drop(known);
         if let Some(id) = disconnected {
@@ -124,11 +137,11 @@ impl<M: Payload> Others<M> {
         }
     }
 
-    /// Forgets a node that is no member, if there are as many as may be. Returns it if it was connected.
+    /// Forgets a node that has only greeted, if there are as many as may be. Returns it if it was connected.
     fn make_room(&self, known: &mut BTreeMap<u64, Lanes<M>>) -> Option<u64> {
         let members = self.members.lock();
-        let is_member = |id: &u64| self.options.members.contains_key(id) || members.contains(id);
-        let strangers = known.iter().filter(|(id, _)| !is_member(id));
+        let strangers =
+            known.iter().filter(|(id, it)| it.source == Source::Greeting && !members.contains(id));
         let (count, first) = (
             strangers.clone().count(),
             strangers.min_by_key(|(_, lanes)| (lanes.messages.is_connected(), lanes.number)),

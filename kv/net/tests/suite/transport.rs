@@ -166,6 +166,20 @@ async fn only_a_node_that_has_announced_echoes_is_sent_them() {
 }
 
 #[tokio::test]
+async fn only_nodes_that_have_merely_greeted_displace_each_other() {
+    let victim = Victim::start(None);
+    let greet = async |node| victim.talk(None, &frames(hello(node, "127.0.0.1:1"))).await;
+    greet(3).await;
+    (3..200).for_each(|node| victim._peers.meet(node, "127.0.0.1:1"));
+    greet(4).await;
+    for node in 1000..1070 {
+        greet(node).await;
+    }
+    let known = Vec::from_iter(victim._peers.status().iter().map(|it| it.id));
+    assert_eq!(known, Vec::from_iter((2..200).chain(1006..1070)));
+}
+
+#[tokio::test]
 async fn a_node_that_is_gone_is_no_longer_dialled() {
     let Victim { _peers: peers, .. } = Victim::start(None);
     let known = || Vec::from_iter(peers.status().iter().map(|it| it.id));
