@@ -15,8 +15,11 @@ use crate::options::Options;
 /// Maximum number of addresses from the user.
 const GIVEN_MAX: usize = 64;
 
-/// Maximum number of discovered servers. A new one evicts an unconnected server, or else the oldest.
-const FURTHER_MAX: usize = 64;
+/// Number of discovered servers from which a new one evicts one that is neither connected nor being asked.
+const FURTHER_KEPT: usize = 64;
+
+/// Maximum number of discovered servers: that of a cluster's stores. A new one then evicts the oldest.
+const FURTHER_MAX: usize = 10_000;
 
 /// One server, and the connections to it.
 pub(crate) struct Server {
@@ -114,7 +117,7 @@ impl Servers {
     fn place_of(&self, state: &mut State, address: &str) -> usize {
         let place = state.known.iter().position(|server| server.address == address);
         place.unwrap_or_else(|| {
-            if state.known.len() == self.given + FURTHER_MAX {
+            if state.known.len() >= self.given + FURTHER_KEPT {
                 self.forget_one(state);
             }
             state.known.push(Server::new(address, &self.options));
@@ -122,10 +125,13 @@ impl Servers {
         })
     }
 
-    /// Evicts a discovered server other than the current one.
+    /// Evicts a discovered server other than the current one, if one is idle or there is no room.
     fn forget_one(&self, state: &mut State) {
-        let others = (self.given..state.known.len()).filter(|place| *place != state.current);
-        if let Some(place) = others.min_by_key(|place| state.known[*place].is_connected()) {
+        let mut others = (self.given..state.known.len()).filter(|place| *place != state.current);
+        let oldest =
+            others.clone().next().filter(|_| state.known.len() >= self.given + FURTHER_MAX);
+        let is_idle = |it: &Arc<Server>| Arc::strong_count(it) == 1 && !it.is_connected();
+        if let Some(place) = others.find(|place| is_idle(&state.known[*place])).or(oldest) {
             state.known.remove(place);
             state.current -= usize::from(state.current > place);
         }
@@ -155,5 +161,21 @@ impl Servers {
         if let Some(next) = responsive.or_else(|| others.clone().next()) {
             state.current = next;
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn servers_in_use_do_not_evict_each_other() {
+        let servers = Servers::new("given:1", &Options::default()).unwrap();
+        let at = |port: usize| servers.at(&format!("store:{port}"));
+        (1000..2000).for_each(|port| drop(at(port)));
+        assert_eq!(servers.len(), 1 + FURTHER_KEPT, "those that are gone do not pile up");
+        let used = Vec::from_iter((0..200).map(at));
+        assert!((0..200).all(|port| Arc::ptr_eq(&at(port), &used[port])));
+        assert_eq!(servers.len(), 1 + 200);
     }
 }
