@@ -4,10 +4,12 @@ use std::collections::BTreeMap;
 use std::time::Instant;
 
 use anyhow::{anyhow, bail};
+use futures_util::future::join_all;
 use proto::admin::{Consistency, PeerChecksum};
 use proto::scheduler;
 use serde_json::{Value, json};
 use tinykv_client::{AdminRequest, AdminResponse, Client};
+use tokio::sync::Semaphore;
 
 use super::placement::{self, Answer};
 use super::{STEP, may_pass};
@@ -15,21 +17,29 @@ use crate::cli::{Global, REQUEST_TIMEOUT};
 
 const COLUMNS: &[&str] = &["region", "index", "checksum", "result"];
 
+/// Maximum number of comparisons that one store leads at a time. Each reads its whole region on all peers.
+const LEADER_CHECKS_MAX: usize = 4;
+
 /// Compares the peers of a region, or of all regions.
 pub(super) async fn check(global: &Global, wanted: Option<u64>) -> anyhow::Result<Answer> {
-    let mut rows = Vec::new();
-    for (region, leader) in leaders(global, wanted).await? {
+    let Leaders { clients, regions } = leaders(global, wanted).await?;
+    let turns: Vec<Semaphore> = clients.iter().map(|_| Semaphore::new(LEADER_CHECKS_MAX)).collect();
+    let check_one = async |(region, leader): (u64, Option<usize>)| {
         let compared = match leader {
-            Some(leader) => compare(global, &leader, region).await,
+            Some(at) => {
+                let _turn = turns[at].acquire().await;
+                compare(global, &clients[at], region).await
+            }
             None => Err(anyhow!("no store that answers leads it")),
         };
-        rows.push(match compared {
+        match compared {
             Ok(comparison) => row(&comparison),
             Err(error) => {
                 json!({ "region": region, "is_consistent": false, "result": format!("{error:#}") })
             }
-        });
-    }
+        }
+    };
+    let rows = join_all(regions.into_iter().map(check_one)).await;
     match wanted {
         Some(region) if rows.is_empty() => bail!("no store that answers has region {region}"),
         _ => Ok((rows.into(), COLUMNS)),
@@ -42,12 +52,16 @@ pub(super) fn has_failed(answer: &Value) -> bool {
     rows.iter().any(|row| row["is_consistent"] == false)
 }
 
-/// Returns the regions on all stores that answer, with a client of the leader.
-async fn leaders(
-    global: &Global,
-    wanted: Option<u64>,
-) -> anyhow::Result<BTreeMap<u64, Option<Client>>> {
-    let mut regions: BTreeMap<u64, Option<Client>> = BTreeMap::new();
+/// The regions on all stores that answer.
+#[derive(Default)]
+struct Leaders {
+    clients: Vec<Client>,
+    /// Each with the place of its leader's client, if it has one.
+    regions: BTreeMap<u64, Option<usize>>,
+}
+
+async fn leaders(global: &Global, wanted: Option<u64>) -> anyhow::Result<Leaders> {
+    let Leaders { mut clients, mut regions } = Leaders::default();
     for address in stores(global).await? {
         // An unreachable store shows up as missing in the comparisons.
         let Ok(client) = Client::connect(&address, global.options()).await else { continue };
@@ -57,11 +71,12 @@ async fn leaders(
         for region in own.iter().filter(|region| wanted.is_none_or(|id| id == region.id)) {
             let leader = regions.entry(region.id).or_default();
             if region.role == "leader" {
-                *leader = Some(client.clone());
+                *leader = Some(clients.len());
             }
         }
+        clients.push(client);
     }
-    Ok(regions)
+    Ok(Leaders { clients, regions })
 }
 
 /// Returns the native addresses of all stores.
