@@ -122,13 +122,22 @@ impl Operators {
                 self.left.insert((region, peer.store), now_ms);
             }
         }
-        if self.ended.len() == ENDED_MAX
-            && let Some((oldest, _)) = self.ended.pop_back()
-        {
-            self.causes.remove(&oldest.id);
+        if self.ended.len() == ENDED_MAX {
+            self.forget_one();
         }
         self.ended.push_front((operator, end));
         true
+    }
+
+    /// Forgets the oldest operator that has ended. People wait for theirs, so these keep half of the places: a balance may
+    /// end hundreds between two of their looks.
+    fn forget_one(&mut self) {
+        let is_by_hand = |(it, _): &(Operator, OperatorEnd)| it.reason == Reason::ByHand;
+        let are_many = self.ended.iter().filter(|it| is_by_hand(it)).count() > ENDED_MAX / 2;
+        let oldest = self.ended.iter().rposition(|it| are_many || !is_by_hand(it));
+        if let Some((forgotten, _)) = oldest.and_then(|at| self.ended.remove(at)) {
+            self.causes.remove(&forgotten.id);
+        }
     }
 
     /// Ends the operator of a region, and records the cause in words.

@@ -32,6 +32,21 @@ fn stores(world: &World, region: RegionId) -> Vec<StoreId> {
 }
 
 #[test]
+fn the_outcome_is_remembered_while_the_scheduler_moves_many_regions() {
+    let mut world = World::new(Config::default(), 1);
+    let ids: Vec<StoreId> = (0..3).map(|_| world.add_store(&[])).collect();
+    world.fill(&vec![ids.clone(); 900], |_| 0);
+    world.run(1000);
+    let region = *world.regions.keys().next_back().unwrap();
+    let id = operate(&mut world, Operation::TransferLeader { region, to: ids[2] }).unwrap();
+    world.run(120_000);
+    let operators = world.shell.operators();
+    assert!(world.transfers > 500 && operators.len() == 200, "{}", world.transfers);
+    let own = operators.iter().find(|it| Some(it.id) == id);
+    assert_eq!(own.and_then(|it| it.end), Some(OperatorEnd::Done));
+}
+
+#[test]
 fn a_leader_is_moved_with_its_peer() {
     let (mut world, ids, region) = cluster();
     let (from, to) = (ids[0], ids[3]);
