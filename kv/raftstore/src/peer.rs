@@ -275,13 +275,12 @@ impl<L> Peer<L> {
 
     /// Whether it has nothing to do until something is asked of it: it may hibernate.
     pub(crate) fn is_quiet(&self, config: &Config) -> bool {
-        self.node.is_settled() && !self.has_own_work(config)
+        self.is_initialised() && self.node.is_settled() && !self.has_own_work(config)
     }
 
     /// Whether it has work on this store, whatever the other peers need.
     pub(crate) fn has_own_work(&self, config: &Config) -> bool {
-        let is_whole = self.is_initialised()
-            && self.applied.index == self.node.last().index
+        let is_whole = self.applied.index == self.node.last().index
             && self.node.storage().damaged().is_empty();
         let waits = self.proposals.len() > 0
             || self.reads.len() > 0

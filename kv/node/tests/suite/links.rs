@@ -305,6 +305,32 @@ fn regions_hibernate_while_they_wait_to_send_a_snapshot() {
 }
 
 #[test]
+fn the_peers_of_a_missed_split_hibernate_while_they_wait_for_their_snapshots() {
+    let (mut cluster, parts) = (cluster(&STORES), 900..1200);
+    cluster.silent.insert(3);
+    cluster.until("others lead", |it| (1..=REGIONS).all(|id| is_led_without(it, id, 3)));
+    let part = |id| {
+        let start = tinykv_node::format::encode_key(key(id).as_bytes());
+        NewRegion { id: RegionId(id), start, peers: STORES.map(raft::NodeId).to_vec() }
+    };
+    let (leader, parent) = (cluster.leader(REGIONS), RegionId(REGIONS));
+    let epoch = cluster.raft(leader).region(parent).unwrap().epoch;
+    let split = Split { epoch, parts: parts.clone().map(part).collect() };
+    cluster.raft_mut(leader).split(u64::MAX, parent, &split, 100);
+    cluster.ticks(5);
+    cut_logs_and_return(&mut cluster, REGIONS);
+    cluster.ticks(20);
+    let is_empty =
+        |id: &u64| cluster.raft(3).region(RegionId(*id)).is_some_and(|it| it.peers.is_empty());
+    let empty = Vec::from_iter(parts.clone().filter(is_empty));
+    let awake = empty.iter().filter(|id| !cluster.raft(3).hibernates(RegionId(**id))).count();
+    assert!(empty.len() > 100 && awake <= 30, "{awake} of {} are awake", empty.len());
+    let has_data =
+        |it: &Cluster, id| it.raft(3).region(RegionId(id)).is_some_and(|it| !it.peers.is_empty());
+    cluster.until("all arrive", |it| parts.clone().all(|id| has_data(it, id)));
+}
+
+#[test]
 fn a_store_that_is_lost_again_gets_no_turns() {
     let regions = 120;
     let mut cluster = catching_up(regions);

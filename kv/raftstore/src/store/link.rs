@@ -197,7 +197,9 @@ impl<L> Peer<L> {
 
     /// Returns the leader, if it is another peer and the link to its store is up.
     pub(super) fn linked_leader(&self, links: &Links) -> Option<proto::peer::Peer> {
-        let leader = self.region.peer(self.node.leader()?)?;
+        let id = self.node.leader()?;
+        // A peer that waits for its first snapshot knows no members. It cannot campaign, so no loss of a link need wake it.
+        let leader = if self.is_initialised() { self.region.peer(id) } else { self.find(id) }?;
         (leader.id != self.me.id && links.is_up(leader.store)).then_some(leader)
     }
 
