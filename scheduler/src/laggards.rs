@@ -41,10 +41,15 @@ struct Score {
 }
 
 impl Laggards {
-    /// Takes a sample of the stores that are heard, if one is due.
-    pub(crate) fn tick<'a>(&mut self, now_ms: u64, heard: impl Iterator<Item = Witness<'a>>) {
+    /// Takes a sample of the stores that are heard, if one is due. Returns those that have begun or ceased to lag.
+    pub(crate) fn tick<'a>(
+        &mut self,
+        now_ms: u64,
+        heard: impl Iterator<Item = Witness<'a>>,
+    ) -> Vec<StoreId> {
+        let mut changed = Vec::new();
         if now_ms < self.sampled_ms + SAMPLE_MS {
-            return;
+            return changed;
         }
         self.sampled_ms = now_ms;
         let mut distances = distances(&heard.collect());
@@ -52,13 +57,18 @@ impl Laggards {
         distances.retain(|_, ms| *ms >= usual_ms.saturating_mul(2).saturating_add(LAG_MS));
         self.scores.retain(|store, score| {
             score.points -= u32::from(!distances.contains_key(store));
+            changed.extend((score.points == 0 && score.lags).then_some(*store));
             score.points > 0
         });
         for store in distances.keys() {
             let score = self.scores.entry(*store).or_default();
             score.points = SCORE_MAX.min(score.points + PENALTY);
-            score.lags |= score.points >= LAGS;
+            if score.points >= LAGS && !score.lags {
+                score.lags = true;
+                changed.push(*store);
+            }
         }
+        changed
     }
 
     pub(crate) fn contains(&self, store: StoreId) -> bool {

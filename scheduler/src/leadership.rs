@@ -128,7 +128,9 @@ impl Leadership {
 
     pub(crate) fn tick(&mut self, elapsed_ms: u64) {
         self.now_ms += elapsed_ms.min(TICK_MS_MAX);
-        self.liveness.tick(elapsed_ms);
+        for store in self.liveness.tick(elapsed_ms) {
+            self.notices.push(Notice::Laggard { store, lags: self.liveness.is_laggard(store) });
+        }
         if self.planner.is_due(self.now_ms) {
             self.plan();
         }

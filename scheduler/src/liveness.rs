@@ -38,10 +38,11 @@ struct Signs {
 }
 
 impl Liveness {
-    pub(crate) fn tick(&mut self, elapsed_ms: u64) {
+    /// Lets time pass. Returns the stores that have become [laggards](Self::is_laggard), or have ceased to be.
+    pub(crate) fn tick(&mut self, elapsed_ms: u64) -> Vec<StoreId> {
         self.now_ms += elapsed_ms.min(STEP_MS_MAX);
         let heard = self.by_store.iter().filter(|(_, it)| self.now_ms - it.heard_ms < SILENT_MS);
-        self.laggards.tick(self.now_ms, heard.map(|(store, it)| (*store, &it.round_trips[..])));
+        self.laggards.tick(self.now_ms, heard.map(|(store, it)| (*store, &it.round_trips[..])))
     }
 
     /// Records a registration or a heartbeat.

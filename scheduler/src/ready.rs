@@ -77,6 +77,13 @@ pub enum Notice {
         /// Its new state.
         state: StoreState,
     },
+    /// A store has begun to answer the others late, or has recovered.
+    Laggard {
+        /// The store.
+        store: StoreId,
+        /// Whether it answers late now.
+        lags: bool,
+    },
     /// The reports of the stores cover all keys, so that regions can be moved.
     Plans,
     /// An operator began or ended.
@@ -94,6 +101,12 @@ impl fmt::Display for Notice {
                 write!(f, "store {store} joined the cluster, at {address}")
             }
             Notice::StoreState { store, state } => write!(f, "store {store} is {state}"),
+            Notice::Laggard { store, lags: true } => {
+                write!(f, "store {store} is slow to answer the others")
+            }
+            Notice::Laggard { store, lags: false } => {
+                write!(f, "store {store} is no longer slow to answer")
+            }
             Notice::Plans => f.write_str("all regions are known: placement begins"),
             Notice::Operator(operator) => {
                 let OperatorInfo { id, region, reason, end, .. } = &**operator;

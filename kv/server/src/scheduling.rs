@@ -461,7 +461,9 @@ impl Host {
             log::info!("{notice}");
             let (kind, region) = match &notice {
                 Notice::Leads { .. } | Notice::Resigned => (EventKind::Election, None),
-                Notice::StoreJoined { .. } | Notice::StoreState { .. } => (EventKind::Store, None),
+                Notice::StoreJoined { .. } | Notice::StoreState { .. } | Notice::Laggard { .. } => {
+                    (EventKind::Store, None)
+                }
                 Notice::Operator(operator) => (EventKind::Move, Some(operator.region)),
                 _ => (EventKind::Other, None),
             };

@@ -46,6 +46,11 @@ fn a_store_that_answers_most_others_late_leads_nothing_until_it_has_recovered() 
     assert!(world.transfers <= transfers + 5, "only the others are evened out");
     world.run(30_000);
     assert!(leaders(&world, ids[4]) >= 9, "{:?}", world.leaders());
+    let notices = world.shell.notices.iter().map(ToString::to_string);
+    assert_eq!(
+        Vec::from_iter(notices.filter(|it| it.contains("slow"))),
+        ["store 5 is slow to answer the others", "store 5 is no longer slow to answer"]
+    );
 }
 
 #[test]
