@@ -23,8 +23,8 @@ use crate::tls::{Accept, is_handshake};
 /// Delay after a failed accept.
 const REFUSAL_PAUSE: Duration = Duration::from_millis(100);
 
-/// Maximum number of connections before their greeting. One more displaces the oldest, so that silent
-/// callers cannot keep a member out.
+/// Maximum number of connections before their greeting, beside two for each known node: all call at once after a start.
+/// One more displaces the oldest, so that silent callers cannot keep a member out.
 const GREETINGS_MAX: usize = 64;
 
 /// Maximum number of calls of strangers; more are closed.
@@ -72,6 +72,10 @@ impl<M: Payload> Shared<M> {
         self.repeats.lock().say(&format!("{node} {reason}"), Instant::now())
     }
 
+    fn greetings_max(&self) -> usize {
+        GREETINGS_MAX + 2 * self.others.len()
+    }
+
     fn refuse(&self, reason: &str) {
         if let Some(repeated) = self.say(STRANGER, reason) {
             log::warn!("a {}'s connection is refused", self.others.options.noun;
@@ -100,7 +104,7 @@ pub(super) async fn run<M: Payload>(
                 Ok(Err(error)) => shared.refuse(&error.to_string()),
                 Err(_) => shared.refuse("too many connections have not greeted yet"),
             },
-            accepted = listener.accept(), if tasks.greetings.len() <= GREETINGS_MAX => match accepted {
+            accepted = listener.accept(), if tasks.greetings.len() <= shared.greetings_max() => match accepted {
                 Ok((socket, _)) => tasks.greet(socket, Arc::clone(&shared)),
                 Err(error) => {
                     log::warn!("cannot take a connection"; "error" => error.to_string());
@@ -116,13 +120,14 @@ impl Tasks {
         if !shared.others.options.policy.affords(&socket) {
             return shared.refuse("this process cannot afford another connection");
         }
+        let greetings_max = shared.greetings_max();
         self.waiting.retain(|task| !task.is_finished());
         self.waiting.push_back(self.greetings.spawn(async move {
             // A greeting is short, so the timeout is for all of it.
             let greeting = timeout(shared.others.options.patience, greet(socket, &shared.others));
             greeting.await.unwrap_or(Err(WireError::Silent))
         }));
-        if self.waiting.len() > GREETINGS_MAX
+        if self.waiting.len() > greetings_max
             && let Some(oldest) = self.waiting.pop_front()
         {
             oldest.abort();

@@ -174,6 +174,10 @@ impl<M: Payload> Others<M> {
         self.known.read().get(&id).cloned()
     }
 
+    pub(super) fn len(&self) -> usize {
+        self.known.read().len()
+    }
+
     /// Returns all nodes, by id.
     pub(super) fn all(&self) -> Vec<(u64, Lanes<M>)> {
         self.known.read().iter().map(|(id, lanes)| (*id, lanes.clone())).collect()

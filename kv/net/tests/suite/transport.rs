@@ -119,6 +119,18 @@ async fn silent_callers_do_not_keep_a_member_out() {
     assert!(crowd[0].read_u8().await.is_err(), "the oldest is closed");
 }
 
+#[tokio::test]
+async fn all_members_of_a_large_cluster_may_be_greeting_at_once() {
+    let (victim, mut crowd) = (Victim::start(None), Vec::new());
+    (3..100).for_each(|node| victim._peers.meet(node, "127.0.0.1:1"));
+    for _ in 0..100 {
+        crowd.push(TcpStream::connect(&victim.address).await.unwrap());
+    }
+    assert_eq!(victim.talk(None, &frames(hello(2, ""))).await.0, 2);
+    crowd[0].write_all(&frames(hello(3, "127.0.0.1:1"))).await.unwrap();
+    assert!(crowd[0].read_u8().await.is_ok(), "the oldest is welcome");
+}
+
 #[test]
 fn round_trips_are_timed_by_the_echoes_of_keep_alives() {
     let runtime = tokio::runtime::Runtime::new().unwrap();
