@@ -27,8 +27,9 @@ pub(crate) struct Row {
     pub(crate) state: StoreState,
     /// Whether it has reported recently. A draining store may be silent.
     pub(crate) is_heard: bool,
-    /// Whether it should lead nothing: a person has asked for that, or it answers the other stores late.
     pub(crate) evicts_leaders: bool,
+    /// Whether it loses its leaderships since it answers the other stores late.
+    pub(crate) is_laggard: bool,
     /// Whether it gives up its leaderships for lack of disk space.
     is_short: bool,
     /// Whether it gives them up since its disk is slow.
@@ -54,7 +55,11 @@ pub(crate) struct Row {
 impl Row {
     /// Whether it may lead more regions.
     pub(crate) fn takes_leaders(&self) -> bool {
-        self.is_serving() && !self.evicts_leaders && !self.is_short && !self.is_slow
+        self.is_serving()
+            && !self.evicts_leaders
+            && !self.is_short
+            && !self.is_slow
+            && !self.is_laggard
     }
 
     /// Whether it can accept a peer of size `bytes`.
@@ -136,8 +141,8 @@ impl<'a> Cluster<'a> {
                 store: *id,
                 state: store.state(record, config, now_ms),
                 is_heard: store.is_heard(config, now_ms),
-                evicts_leaders: record.evicts_leaders
-                    || config.balance_leaders && liveness.is_laggard(*id),
+                evicts_leaders: record.evicts_leaders,
+                is_laggard: config.balance_leaders && liveness.is_laggard(*id),
                 is_short: store.is_short,
                 is_slow: liveness.has_slow_disk(*id),
                 place: places.of(*id),

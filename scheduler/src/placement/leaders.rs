@@ -16,16 +16,21 @@ use crate::regions::Known;
 const TOLERATED_PART: i64 = 20;
 
 /// Sends the leaders of stores away that should lead nothing. A drained store is one of them: it would otherwise send the
-/// snapshots of all its regions itself.
+/// snapshots of all its regions itself. A laggard keeps the regions whose snapshots it may be sending: those may be what delays
+/// it, and would begin anew at the next leader.
 pub(super) fn evict(cluster: &mut Cluster<'_>, turns: &mut Turns) {
-    let evicts =
-        |row: &&Row| row.evicts_leaders || row.state == StoreState::Offline && row.is_heard;
-    let evicting = cluster.rows().iter().filter(evicts).filter(|row| row.leaders > 0);
-    let evicting: Vec<StoreId> = evicting.map(|row| row.store).collect();
-    for store in evicting {
+    let evicts = |row: &Row| row.evicts_leaders || row.state == StoreState::Offline && row.is_heard;
+    let evicting =
+        cluster.rows().iter().filter(|row| row.leaders > 0 && (evicts(row) || row.is_laggard));
+    let evicting: Vec<(StoreId, bool)> = evicting.map(|row| (row.store, evicts(row))).collect();
+    for (store, evicts_all) in evicting {
         let Some(load) = cluster.regions.load(store) else { continue };
         for region in turns.leaders(store, load) {
             let Some(known) = cluster.regions.get(region) else { continue };
+            let is_heard = |peer: &Peer| cluster.row(peer.store).is_some_and(|row| row.is_heard);
+            if !evicts_all && known.report.pending.iter().any(is_heard) {
+                continue;
+            }
             let successor = cluster.successor(known, known.report.leader);
             if let Some(to) = successor.filter(|_| cluster.is_free(region)) {
                 transfer(cluster, known, to, Reason::EvictLeaders);

@@ -54,6 +54,17 @@ fn a_store_that_answers_most_others_late_leads_nothing_until_it_has_recovered() 
 }
 
 #[test]
+fn a_leader_that_fills_a_peer_stays_since_that_may_be_what_delays_it() {
+    let (mut world, ids) = cluster(Config::default());
+    let region = *world.regions.iter().find(|it| it.1.report.leader.store == ids[4]).unwrap().0;
+    world.copy(region, ids[0], 60_000);
+    delay(&mut world, &ids[..4], ids[4], 50_000);
+    assert_eq!(leaders(&world, ids[4]), 1);
+    delay(&mut world, &ids[..4], ids[4], 20_000);
+    assert_eq!(leaders(&world, ids[4]), 0);
+}
+
+#[test]
 fn delays_that_come_and_go_add_up() {
     let (mut world, ids) = cluster(Config::default());
     for _ in 0..10 {

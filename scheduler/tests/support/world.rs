@@ -240,6 +240,15 @@ impl World {
         self.touch(region);
     }
 
+    /// Lets a region's peer on a store wait for a snapshot for some time.
+    pub fn copy(&mut self, region: RegionId, store: StoreId, ms: u64) {
+        let it = self.regions.get_mut(&region).unwrap();
+        let peer = it.report.region.peer_on(store).unwrap();
+        it.copying.insert(peer.id.0, self.now_ms + ms);
+        self.timers.insert((self.now_ms + ms, region));
+        self.wake(region);
+    }
+
     /// Adds bytes to a region.
     pub fn grow(&mut self, region: RegionId, bytes: u64) {
         let report = &mut self.regions.get_mut(&region).unwrap().report;
