@@ -56,12 +56,13 @@ struct Tasks {
     newest: BTreeMap<(u64, bool), (AbortHandle, Turn)>,
 }
 
-/// Guard of a connection that counts in [`PeerMetrics::receiving`].
-struct Receiving<'a>(&'a PeerMetrics);
+/// Guard of a connection that counts in [`PeerMetrics::receiving`], and whose round trips end with it if they are timed.
+struct Receiving<'a>(&'a PeerMetrics, Option<&'a Mutex<RoundTrip>>);
 
 impl Drop for Receiving<'_> {
     fn drop(&mut self) {
         self.0.receiving.dec();
+        self.1.iter().for_each(|it| *it.lock() = RoundTrip::default());
     }
 }
 
@@ -218,11 +219,9 @@ async fn take<M: Payload>(
     reader.frame_bytes_max = options.frame_bytes_max;
     let _turn = turn.lock().await;
     shared.metrics.receiving.inc();
-    let _receiving = Receiving(&shared.metrics);
-    let trip = shared.others.get(from).filter(|_| !hello.snapshots).map(|lanes| lanes.round_trip);
-    // The node may have started again, also with another release.
-    trip.iter().for_each(|it| *it.lock() = RoundTrip::default());
-    let trip = trip.as_deref().filter(|_| round_trip::is_announced(&hello));
+    let lanes = shared.others.get(from).filter(|_| round_trip::is_announced(&hello));
+    let trip = lanes.as_ref().map(|it| &*it.round_trip);
+    let _receiving = Receiving(&shared.metrics, trip);
     let error = tokio::select! {
         error = read(from, &shared, reader, trip) => error,
         error = live(options, writer, trip) => error,

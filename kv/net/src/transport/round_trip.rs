@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use proto::peer_frame::PeerHello;
 
-/// The word in the agent of a node that echoes keep-alives, and accepts their echoes.
+/// The word in the agent of a node that echoes keep-alives, and accepts their echoes. A greeting for bulk data lacks it.
 pub(super) const ANNOUNCEMENT: &str = "+echo";
 
 /// Number of samples of which the median counts.

@@ -137,7 +137,7 @@ fn round_trips_are_timed_by_the_echoes_of_keep_alives() {
     let listeners = [1, 2].map(|id| (id, TcpListener::bind("127.0.0.1:0").unwrap()));
     let address = |(id, it): &(u64, TcpListener)| (*id, it.local_addr().unwrap().to_string());
     let members: BTreeMap<u64, String> = listeners.iter().map(address).collect();
-    let [one, _two] = listeners.map(|(id, listener)| {
+    let [one, two] = listeners.map(|(id, listener)| {
         let options = PeersOptions::new(1, id, members.clone());
         Peers::<Bytes>::start(runtime.handle(), listener, options, Arc::new(drop)).unwrap()
     });
@@ -147,6 +147,8 @@ fn round_trips_are_timed_by_the_echoes_of_keep_alives() {
         let now = one.round_trips().get(&2).copied();
         std::mem::replace(&mut before, now) == now && now.is_some()
     });
+    drop(two);
+    testkit::wait_until("it ends with the connections", || one.round_trips().is_empty());
 }
 
 #[tokio::test]
