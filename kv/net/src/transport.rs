@@ -27,7 +27,7 @@ use std::collections::BTreeMap;
 use std::io;
 use std::net::{SocketAddr, TcpListener};
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use proto::packet::Packet;
@@ -267,9 +267,7 @@ impl<M: Payload> Peers<M> {
     /// that is more. Nodes of releases that echo no keep-alives are left out.
     #[must_use]
     pub fn round_trips(&self) -> BTreeMap<u64, Duration> {
-        let now = Instant::now();
-        let connected = self.others.all().into_iter().filter(|it| it.1.messages.is_connected());
-        connected.filter_map(|(id, it)| Some((id, it.round_trip.lock().estimate(now)?))).collect()
+        self.others.round_trips()
     }
 }
 

@@ -5,6 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use parking_lot::{Mutex, RwLock};
 use tokio::runtime::Handle;
@@ -181,6 +182,13 @@ impl<M: Payload> Others<M> {
     /// Returns all nodes, by id.
     pub(super) fn all(&self) -> Vec<(u64, Lanes<M>)> {
         self.known.read().iter().map(|(id, lanes)| (*id, lanes.clone())).collect()
+    }
+
+    /// Returns the estimates of the connected nodes that have one.
+    pub(super) fn round_trips(&self) -> BTreeMap<u64, Duration> {
+        let (known, now) = (self.known.read(), Instant::now());
+        let connected = known.iter().filter(|it| it.1.messages.is_connected());
+        connected.filter_map(|(id, it)| Some((*id, it.round_trip.lock().estimate(now)?))).collect()
     }
 
     /// Closes all connections.

@@ -17,6 +17,7 @@ use super::{
     acl, blocking, database, keyless, keys, monitor, objects, permissions, random_key, scan,
     slowlog, subscribe, table,
 };
+use crate::config::EventClasses;
 
 /// Executes the pending commands of the pipeline or of the chunk, and adds the answers. At most one of them has commands.
 pub(super) async fn complete(
@@ -124,7 +125,18 @@ async fn run_one(
         }
         _ => execute(session, pipeline, spec, command, output).await,
     }
-    // The answer leaves only when all stores publish the new classes.
+    wait_for_other_stores(session, spec, classes).await;
+    if joins_chunk || pipeline.pending().is_some() {
+        return true;
+    }
+    session.timed.push(command.clone());
+    session.complete(output).await;
+    slowlog::lap(session);
+    false
+}
+
+/// Waits until all stores know what a command has changed about publications: the classes of events, or the subscriptions.
+async fn wait_for_other_stores(session: &mut Session<'_>, spec: &Spec, classes: EventClasses) {
     let hub = &session.context.hub;
     if hub.notifier.classes() != classes
         && let Some(setting) = hub.notifier.setting()
@@ -135,13 +147,6 @@ async fn run_one(
     if session.subscriber.is_some() && may_subscribe() {
         Box::pin(hub.announce_subscriptions()).await;
     }
-    if joins_chunk || pipeline.pending().is_some() {
-        return true;
-    }
-    session.timed.push(command.clone());
-    session.complete(output).await;
-    slowlog::lap(session);
-    false
 }
 
 /// Checks that a command may run, or be queued, now.
