@@ -64,6 +64,12 @@ fn no_layout() -> u64 {
 }
 
 impl PeerHello {
+    /// Whether the sender announces a feature, by a word in its agent.
+    #[must_use]
+    pub fn announces(&self, feature: &str) -> bool {
+        self.agent.split(' ').any(|word| word == feature)
+    }
+
     /// Whether the sender is a store of release 6ad7b6a, whose messages no later release can read.
     #[must_use]
     pub fn is_of_first_release(&self) -> bool {

@@ -42,7 +42,7 @@ pub(crate) struct Known {
     pub(crate) flow: Flow,
     /// When its range of keys was reported first.
     pub(crate) range_since_ms: u64,
-    /// When it was reported first, or with a smaller range than before.
+    /// Time of its last split: of its first report, or of the last one in which its range had shrunk.
     pub(crate) split_ms: u64,
     /// When a peer was reported down first, if one has been ever since.
     pub(crate) down_since_ms: Option<u64>,
@@ -63,9 +63,8 @@ impl Known {
         let is_same = |known: &&Known| known.region().epoch.version == report.region.epoch.version;
         let range_since_ms = before.filter(is_same).map_or(now_ms, |known| known.range_since_ms);
         let has_kept = |known: &&Known| {
-            let (old, new) = (known.region(), &report.region);
-            new.start <= old.start
-                && (new.end.is_empty() || !old.end.is_empty() && old.end <= new.end)
+            let Region { start, end, .. } = known.region();
+            report.region.covers(start, (!end.is_empty()).then_some(end))
         };
         let split_ms = before.filter(has_kept).map_or(now_ms, |known| known.split_ms);
         let flow = match before {

@@ -127,11 +127,11 @@ impl Policy for Stores {
             true => self.announced.lock().insert(hello.from),
             false => self.announced.lock().remove(&hello.from),
         };
-        match hello.agent.split(' ').any(|word| word == UserGossip::ANNOUNCEMENT) {
+        match hello.announces(UserGossip::ANNOUNCEMENT) {
             true => self.gossip.stores.lock().insert(hello.from),
             false => self.gossip.stores.lock().remove(&hello.from),
         };
-        let has_collections = hello.agent.split(' ').any(|word| word == DoorMessage::ANNOUNCEMENT);
+        let has_collections = hello.announces(DoorMessage::ANNOUNCEMENT);
         self.gossip.releases.announced(hello.from, has_collections);
         self.disks.answered(hello.from, hello.disk, is_member)
     }

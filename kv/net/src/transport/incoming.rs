@@ -219,7 +219,7 @@ async fn take<M: Payload>(
     reader.frame_bytes_max = options.frame_bytes_max;
     let _turn = turn.lock().await;
     shared.metrics.receiving.inc();
-    let lanes = shared.others.get(from).filter(|_| round_trip::is_announced(&hello));
+    let lanes = shared.others.get(from).filter(|_| hello.announces(round_trip::ANNOUNCEMENT));
     let trip = lanes.as_ref().map(|it| &*it.round_trip);
     let _receiving = Receiving(&shared.metrics, trip);
     let error = tokio::select! {

@@ -53,7 +53,8 @@ pub(super) async fn run<M: Payload>(
         let error = match connect(&target, &options).await {
             Err(error) => error,
             Ok((reader, writer, hello)) => {
-                let echoes = target.kind == Kind::Messages && round_trip::is_announced(&hello);
+                let echoes =
+                    target.kind == Kind::Messages && hello.announces(round_trip::ANNOUNCEMENT);
                 let native = hello.native;
                 let failures = backoff.failures();
                 backoff.reset();

@@ -6,18 +6,11 @@
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
-use proto::peer_frame::PeerHello;
-
 /// The word in the agent of a node that echoes keep-alives, and accepts their echoes. A greeting for bulk data lacks it.
 pub(super) const ANNOUNCEMENT: &str = "+echo";
 
 /// Number of samples of which the median counts.
 const SAMPLES: usize = 5;
-
-/// Whether the keep-alives of a connection are echoed, given the other node's greeting.
-pub(super) fn is_announced(hello: &PeerHello) -> bool {
-    hello.agent.split(' ').any(|word| word == ANNOUNCEMENT)
-}
 
 /// The latest round trips of a connection. One keep-alive is timed at a time, so a single pause is a single sample.
 #[derive(Debug, Default)]

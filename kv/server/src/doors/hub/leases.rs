@@ -12,7 +12,7 @@
 //! So a client misses no publication that begins after its confirmation. It waits for a holder that does not answer until the
 //! lease is over. A holder asks again only after a while, which bounds the cost of many short subscriptions.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -35,7 +35,7 @@ pub(super) struct Leases {
     relay: Arc<Relay>,
     channels: Arc<Channels>,
     /// The oldest first. A holder may still use its former lease, so a new one replaces none.
-    granted: Mutex<VecDeque<Granted>>,
+    granted: Mutex<Vec<Granted>>,
     /// The end of those that it may have granted before it started.
     forgotten_until: Instant,
 }
@@ -59,10 +59,10 @@ impl Leases {
     pub(super) fn grant(&self, holder: u64, number: u64) {
         // The lock is taken first, so that a subscription is either among the names or finds the lease.
         let (mut granted, now) = (self.granted.lock(), Instant::now());
-        while granted.pop_front_if(|it| it.until <= now).is_some() {}
+        granted.retain(|it| it.until > now);
         let additions = self.channels.additions();
         if let Some(names) = self.channels.names(NAMES_BYTES_MAX) {
-            granted.push_back(Granted { holder, additions, until: now + LEASE });
+            granted.push(Granted { holder, additions, until: now + LEASE });
             self.relay.send(holder, DoorMessage::Lease(number, names));
         }
     }
