@@ -129,8 +129,8 @@ impl Operators {
         true
     }
 
-    /// Forgets the oldest operator that has ended. People wait for theirs, so these keep half of the places: a balance may
-    /// end hundreds between two of their looks.
+    /// Forgets the oldest ended operator. Half of the list is reserved for manual ones: `admin --wait` polls for their
+    /// outcome, and balancing may end hundreds of operators between two polls.
     fn forget_one(&mut self) {
         let is_by_hand = |(it, _): &(Operator, OperatorEnd)| it.reason == Reason::ByHand;
         let are_many = self.ended.iter().filter(|it| is_by_hand(it)).count() > ENDED_MAX / 2;

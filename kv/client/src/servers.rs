@@ -15,7 +15,7 @@ use crate::options::Options;
 /// Maximum number of addresses from the user.
 const GIVEN_MAX: usize = 64;
 
-/// Number of discovered servers from which a new one evicts one that is neither connected nor being asked.
+/// Number of discovered servers beyond which idle ones are evicted. An idle server has no connection and no request.
 const FURTHER_KEPT: usize = 64;
 
 /// Maximum number of discovered servers: that of a cluster's stores. A new one then evicts the oldest.

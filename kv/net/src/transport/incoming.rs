@@ -56,7 +56,7 @@ struct Tasks {
     newest: BTreeMap<(u64, bool), (AbortHandle, Turn)>,
 }
 
-/// Guard of a connection that counts in [`PeerMetrics::receiving`], and whose round trips end with it if they are timed.
+/// Guard of a connection that counts in [`PeerMetrics::receiving`], and resets the node's round trips when it ends.
 struct Receiving<'a>(&'a PeerMetrics, Option<&'a Mutex<RoundTrip>>);
 
 impl Drop for Receiving<'_> {

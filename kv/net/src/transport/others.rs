@@ -43,7 +43,7 @@ pub(super) struct Lanes<M: Payload> {
     pub(super) messages: Arc<Lane<M>>,
     /// For large messages that may be delayed.
     pub(super) bulk: Arc<Lane<M>>,
-    /// Of the connection over which it sends its messages.
+    /// Round trips of the node's incoming connection for messages.
     pub(super) round_trip: Arc<Mutex<RoundTrip>>,
     address: Arc<Mutex<String>>,
     source: Source,

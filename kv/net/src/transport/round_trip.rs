@@ -1,7 +1,7 @@
 //! The time that another node takes to answer: [`RoundTrip`].
 //!
-//! The caller of a connection echoes each keep-alive of the callee, ahead of its queued messages. So the time is that of the
-//! network and of both processes' turns, and not that of a backlog.
+//! The caller of a connection echoes each keep-alive of the callee, ahead of its queued messages. So a sample includes the
+//! delays of the network and of scheduling both processes, but not the time in a lane.
 
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};

@@ -16,7 +16,7 @@ use types::glob;
 use super::leases::LEASE;
 use super::relay::Relay;
 
-/// Time for which a lease is used, counted from its request. The rest allows for a clock that runs faster at its store.
+/// Time for which a lease is used, counted from its request. The margin allows for a faster clock at the granting store.
 const VALID: Duration = LEASE.saturating_sub(Duration::from_millis(100));
 
 /// Minimum time between two requests to a store.
@@ -32,7 +32,7 @@ pub(super) struct Audiences {
 #[derive(Debug)]
 struct Known {
     asked_at: Instant,
-    /// The number of that request, unless leases were ended since.
+    /// Number of the last request; `None` if the store has revoked its leases since.
     awaited: Option<u64>,
     lease: Option<(Audience, Instant)>,
 }
@@ -55,7 +55,8 @@ impl Audiences {
         Audiences { relay, by_store: Mutex::default() }
     }
 
-    /// Returns the other stores but those whose audience is known to fail a test, and asks for the leases that are due.
+    /// Returns the stores that may have a receiver: those whose audience passes `test`, and those without a valid lease.
+    /// Renews the leases that are due.
     pub(super) fn stores(&self, test: impl Fn(&Audience) -> bool) -> BTreeSet<u64> {
         self.select(self.relay.stores(), test)
     }
@@ -92,7 +93,7 @@ impl Audiences {
         }
     }
 
-    /// Gives up the lease of a store, and the one that it may be sending.
+    /// Drops the lease that a store has granted, and ignores its answer to the request in flight.
     pub(super) fn ended(&self, store: u64) {
         if let Some(known) = self.by_store.lock().get_mut(&store) {
             (known.awaited, known.lease) = (None, None);

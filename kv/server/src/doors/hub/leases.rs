@@ -34,9 +34,9 @@ const NAMES_BYTES_MAX: usize = 32 << 10;
 pub(super) struct Leases {
     relay: Arc<Relay>,
     channels: Arc<Channels>,
-    /// The oldest first. A holder may still use its former lease, so a new one replaces none.
+    /// The oldest first. A renewal does not replace the earlier lease, which its holder uses until the new one arrives.
     granted: Mutex<Vec<Granted>>,
-    /// The end of those that it may have granted before it started.
+    /// Expiry of the leases that this store may have granted before its restart.
     forgotten_until: Instant,
 }
 
@@ -55,7 +55,7 @@ impl Leases {
         Leases { relay, channels, granted: Mutex::default(), forgotten_until }
     }
 
-    /// Answers the request with a number.
+    /// Grants a lease in answer to the request `number`, unless there are too many names.
     pub(super) fn grant(&self, holder: u64, number: u64) {
         // The lock is taken first, so that a subscription is either among the names or finds the lease.
         let (mut granted, now) = (self.granted.lock(), Instant::now());
@@ -78,7 +78,7 @@ impl Leases {
         }
         if !holders.is_empty() {
             self.relay.tell(holders, Question::EndLease, until).await;
-            // Each was given up or is over.
+            // Each outdated lease has been revoked or has expired.
             self.granted.lock().retain(|it| it.additions >= additions);
         }
         if now < self.forgotten_until {

@@ -101,7 +101,7 @@ impl Relay {
         connected.filter(|it| cluster.gossip.releases.has_collections(*it)).collect()
     }
 
-    /// Sends a message to all of those.
+    /// Sends a message to all connected stores that read it.
     pub(super) fn broadcast(&self, message: &DoorMessage) {
         self.stores().into_iter().for_each(|store| self.send(store, message.clone()));
     }
@@ -123,7 +123,7 @@ impl Relay {
         self.exchange(&stores, question, &mut stores.clone(), deadline).await;
     }
 
-    /// Sends a question, and collects the answers. Leaves the awaited stores that have missed the deadline.
+    /// Sends a question, and collects the answers. Afterwards `awaited` holds the stores that have missed the deadline.
     async fn exchange(
         &self,
         stores: &BTreeSet<u64>,
