@@ -138,6 +138,8 @@ pub struct Store<M: StateMachine> {
     finishing: BTreeMap<RegionId, RegionId>,
     /// Messages to regions that may split off.
     early: BTreeMap<RegionId, Early>,
+    /// Tick at which a region last split off here.
+    split_tick: u64,
     /// Removed regions whose data the applier is removing.
     pub(crate) destroying: BTreeSet<RegionId>,
     pub(crate) addresses: BTreeMap<StoreId, String>,
@@ -207,6 +209,7 @@ impl<M: StateMachine> Store<M> {
             tombstones: BTreeMap::new(),
             finishing: BTreeMap::new(),
             early: BTreeMap::new(),
+            split_tick: 0,
             destroying: BTreeSet::new(),
             addresses: BTreeMap::new(),
             links: Links::default(),

@@ -170,6 +170,7 @@ impl<M: StateMachine> Store<M> {
         mark!("a snapshot is in the engine and not in the log");
         self.metrics.snapshots_installed += 1;
         (peer.log_bytes, peer.compact) = (0, None);
+        self.roll_log();
         self.restart_log(&mut peer, meta, *installing);
         peer.handed = peer.applied.index;
         peer.void_comparison();
@@ -240,6 +241,7 @@ impl<M: StateMachine> Store<M> {
     /// `applied` has the durable applied indexes; a missing region has none. Take the regions out of
     /// `self.compacting`, and each peer's `compact`. `cut_log` up to it, but never past that durable
     /// index or `peer.applied`. Skip a peer that `is_installing`, or is already truncated that far.
+    /// Call `roll_log` before each `cut_log`, since the regions may be too many for one batch.
     fn flushed(&mut self, applied: &BTreeMap<RegionId, Index>) {
         // stage 2c
         self.is_flushing = false;
@@ -249,6 +251,7 @@ impl<M: StateMachine> Store<M> {
             let durable = applied.get(&region).copied().unwrap_or(Index(0));
             let to = wanted.min(durable).min(peer.applied.index);
             if !peer.is_installing() && to > peer.node.storage().truncated.index {
+                self.roll_log();
                 self.cut_log(region, to);
             }
         }

@@ -76,6 +76,7 @@ impl<M: StateMachine> Store<M> {
     /// Replaces the log of a retired region by its tombstone, and then removes its data.
     pub(crate) fn bury(&mut self, region: RegionId) {
         self.finishing.remove(&region);
+        self.roll_log();
         let Some(tombstone) = self.tombstones.get_mut(&region) else { return };
         tombstone.tombstone = true;
         let group = format::group(region);

@@ -37,8 +37,15 @@ impl<M: StateMachine> Store<M> {
         self.oldest_write().map_or(self.number, |number| number - 1)
     }
 
+    /// Closes the batch of the log if it is full. Call it before the writes of each region: one input can concern thousands,
+    /// and the wal refuses a batch beyond its limit.
+    pub(super) fn roll_log(&mut self) {
+        self.log.roll(0, &mut self.out.logs, &self.config);
+    }
+
     /// Empties the log of a region in the next write, for a new peer.
     pub(crate) fn begin_log(&mut self, region: RegionId, local: &LocalState) {
+        self.roll_log();
         let group = format::group(region);
         self.log.batch.clean(group);
         self.log.batch.put(group, format::LOCAL_KEY, format::pack(local));

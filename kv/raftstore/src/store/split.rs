@@ -10,7 +10,8 @@
 //!
 //! A follower that created the peer at once would need a snapshot of keys that it has. But the split may
 //! never reach this store, which may get a later snapshot of the region instead. So a message is
-//! kept for [`EARLY_TICKS`] only, and creates the peer then, if it may.
+//! kept for [`EARLY_TICKS`] only, and creates the peer then, if it may. While regions keep splitting off here, a message to a
+//! voter waits longer: its region may be at the end of a chain of splits, which the store applies one after the other.
 //!
 //! A peer that was created in this way has voted without the data. When the split is applied after all,
 //! its successor keeps term and vote.
@@ -34,8 +35,11 @@ use crate::split::Split;
 /// Ticks for which a message to a region that may split off here is kept.
 const EARLY_TICKS: u64 = 5;
 
-/// Maximum number of such regions.
-const EARLY_MAX: usize = 256;
+/// Ticks for which it is kept at most during a chain of splits.
+const CHAIN_TICKS: u64 = 30;
+
+/// Maximum number of such regions. Each further one needs a snapshot, and so does all that splits off it meanwhile.
+const EARLY_MAX: usize = 1 << 15;
 
 /// Maximum size of such a message. A larger one is dropped, and a heartbeat comes soon.
 const EARLY_BYTES_MAX: usize = 1 << 10;
@@ -147,6 +151,7 @@ impl<M: StateMachine> Store<M> {
     /// Creates the peer of a region that has split off `from`, whose clock it inherits. It leads at once if this store
     /// has proposed the split, and has links. A failure stops the store.
     fn begin_part(&mut self, from: RegionId, region: Region, me: Peer, hard_state: HardState) {
+        self.split_tick = self.tick;
         let (id, parent) = (region.id, self.peers.get(&from));
         let clock = parent.map(|parent| parent.clock);
         let is_appointed = self.links.is_on() && parent.is_some_and(|it| it.owns_last_change);
@@ -178,8 +183,11 @@ impl<M: StateMachine> Store<M> {
 
     /// Takes messages whose regions have not split off in time.
     pub(super) fn expire_early(&mut self) {
-        let now = self.tick;
-        let late = self.early.extract_if(.., |_, early| early.since + EARLY_TICKS <= now);
+        let (now, is_splitting) = (self.tick, self.tick < self.split_tick + EARLY_TICKS);
+        let late = self.early.extract_if(.., |_, early| {
+            let is_chained = is_splitting && !early.message.to.learner;
+            early.since + if is_chained { CHAIN_TICKS } else { EARLY_TICKS } <= now
+        });
         let late: Vec<Early> = late.map(|(_, early)| early).collect();
         for Early { message, .. } in late {
             self.deliver(message);

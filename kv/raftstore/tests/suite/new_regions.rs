@@ -1,12 +1,16 @@
 //! The beginning of a region that splits off on stores with links.
 
+use std::collections::BTreeSet;
+use std::ops::Range;
+
 use peerproto::peer::{PeerMessage, RegionId};
 use raft::{Body, NodeId};
 use raftstore_testkit::{Host, Net, REGION};
-use tinykv_raftstore::format;
+use tinykv_raftstore::{NewRegion, Split, format};
 
 use crate::script::{
-    RIGHT, change, linked, only_appends_of_first, pass, raft_body, resume, split, split_off,
+    RIGHT, change, linked, linked_with, only_appends_of_first, pass, raft_body, resume, split,
+    split_off,
 };
 
 /// The term in which a region begins.
@@ -48,6 +52,81 @@ fn a_write_ends_as_soon_as_a_follower_has_split() {
         resume(&mut net, 2);
         assert_eq!(net.host(1).answers, [Ok(())], "{} bytes", value.len());
     }
+}
+
+/// The ids of the regions that [`split_widely`] creates. Their logs do not fit in one batch of the wal.
+const PARTS: Range<u64> = 2..300;
+
+fn with_small_batches() -> Net {
+    linked_with(|config| config.batch_bytes_max = 4 << 10)
+}
+
+fn split_widely(net: &mut Net) {
+    let part = |id: u64| {
+        let peers = (1..=3).map(|store| NodeId(100 * id + store)).collect();
+        NewRegion { id: RegionId(id), start: format!("m{id:03}").into(), peers }
+    };
+    let store = &mut net.host(1).store;
+    let (epoch, parts) = (store.region(REGION).unwrap().epoch, PARTS.map(part).collect());
+    store.split(0, REGION, &Split { epoch, parts }, 100);
+    net.settle();
+}
+
+#[test]
+fn a_late_follower_needs_no_snapshot_for_the_many_parts_of_a_split() {
+    let mut net = with_small_batches();
+    net.host(3).is_applier_paused = true;
+    split_widely(&mut net);
+    assert_eq!(empty_peers(&mut net, PARTS), 0);
+    resume(&mut net, 3);
+    assert!(PARTS.into_iter().all(|id| net.host(3).status(RegionId(id)).leader.is_some()));
+}
+
+#[test]
+fn a_store_starts_with_any_number_of_the_logs_of_a_split() {
+    let mut net = with_small_batches();
+    net.host(3).fs.record();
+    split_widely(&mut net);
+    let (host, mut counts) = (net.host(3), BTreeSet::new());
+    for point in host.fs.recorded() {
+        for restarted in host.after_power_loss(&point.fs()) {
+            let has = |id: &u64| restarted.store.region(RegionId(*id)).is_some();
+            counts.insert(PARTS.filter(has).count());
+        }
+    }
+    assert_eq!(Vec::from_iter(counts), [0, PARTS.count()]);
+}
+
+#[test]
+fn the_logs_of_many_regions_are_truncated_at_once() {
+    let mut net = with_small_batches();
+    split_widely(&mut net);
+    PARTS.for_each(|id| net.propose(1, &format!("m{id:03}+.")));
+    net.host(1).store.free_log(&Vec::from_iter(PARTS.map(|id| (format::group(RegionId(id)), 1))));
+    net.tick(1, 2);
+    assert!(PARTS.into_iter().all(|id| net.host(1).status(RegionId(id)).truncated.index.0 == 6));
+}
+
+/// Region 3 splits off region 2, of which store 3 hears late, or not at all.
+#[test]
+fn a_message_to_the_end_of_a_chain_of_splits_waits_while_the_chain_advances() {
+    for (ticks, empty) in [(3, 0), (6, 1)] {
+        let mut net = linked();
+        net.host(3).is_applier_paused = true;
+        net.hold(|message| message.region == RIGHT && message.to.store.0 == 3);
+        split(&mut net);
+        split_off(&mut net, 3, "r");
+        pass(&mut net, 3);
+        resume(&mut net, 3);
+        pass(&mut net, ticks);
+        assert_eq!(empty_peers(&mut net, 2..4), empty, "after {ticks} ticks");
+    }
+}
+
+/// Returns the number of these regions for which store 3 has a peer without data.
+fn empty_peers(net: &mut Net, ids: Range<u64>) -> usize {
+    let store = &net.host(3).store;
+    ids.filter_map(|id| store.region(RegionId(id))).filter(|it| it.peers.is_empty()).count()
 }
 
 /// Stores 1 and 2 both lead the parent when they apply the split.

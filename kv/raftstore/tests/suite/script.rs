@@ -3,13 +3,17 @@
 use peerproto::peer::{Peer, PeerBody, PeerMessage, RegionId, StoreId};
 use raft::{Body, NodeId};
 use raftstore_testkit::{Net, REGION};
-use tinykv_raftstore::{NewRegion, PeerChange, Split};
+use tinykv_raftstore::{Config, NewRegion, PeerChange, Split};
 
 /// The region that splits off at `m`, with the peers 11, 21 and 31.
 pub(crate) const RIGHT: RegionId = RegionId(2);
 
 pub(crate) fn linked() -> Net {
-    let mut net = Net::new(3, |_| {});
+    linked_with(|_| {})
+}
+
+pub(crate) fn linked_with(configure: impl Fn(&mut Config)) -> Net {
+    let mut net = Net::new(3, configure);
     for host in net.hosts.values_mut() {
         host.store.open_links(1);
         (1..=3).for_each(|store| host.store.connected(StoreId(store), false));
