@@ -12,6 +12,9 @@ use crate::state::{Phase, StoreRecord};
 /// Largest number of regions in one answer.
 const REGIONS_MAX: usize = 10_000;
 
+/// Bytes of their bounds at which an answer takes no further region.
+const REGIONS_BYTES_MAX: usize = 8 << 20;
+
 /// Largest number of ranges without a region in one answer.
 const GAPS_MAX: usize = 16;
 
@@ -25,7 +28,14 @@ impl Leadership {
     }
 
     pub(super) fn regions_from(&self, start: &[u8], limit: u32) -> Response {
-        self.regions_with_stores(self.regions.from(start).take(REGIONS_MAX.min(limit as usize)))
+        let mut bytes = 0;
+        let fits = |known: &&Known| {
+            let has_room = bytes < REGIONS_BYTES_MAX;
+            bytes += known.region().start.len() + known.region().end.len();
+            has_room
+        };
+        let found = self.regions.from(start).take(REGIONS_MAX.min(limit as usize));
+        self.regions_with_stores(found.take_while(fits))
     }
 
     fn regions_with_stores<'a>(&self, known: impl Iterator<Item = &'a Known>) -> Response {

@@ -7,6 +7,7 @@ mod faults;
 mod health;
 mod laggards;
 mod leading;
+mod lookups;
 mod members;
 mod merge;
 mod repair;

@@ -5,6 +5,7 @@ use engine::Cf;
 use proto::peer::{Epoch, Peer, Region, RegionId, StoreId};
 use proto::scheduler::{Action, Step};
 use raft::ReadMode;
+use tinykv_node::format::encode_key;
 use tinykv_node::{Chunk, Expiry, RegionLimits, Report, Write};
 
 use crate::cluster::{Cluster, UNLIMITED, key};
@@ -267,4 +268,23 @@ fn a_move_measures_nothing_and_does_not_wait_for_the_next_heartbeat() {
     cluster.tick();
     assert_eq!(cluster.reports[&RegionId(1)].pending, []);
     assert_eq!(cluster.measurements, before);
+}
+
+/// A heartbeat with all of them could exceed the scheduler's limit for a frame, and would then be repeated for ever.
+#[test]
+fn regions_with_long_bounds_are_reported_a_few_at_a_time() {
+    let mut cluster = Cluster::open(1, ReadMode::Quorum, Some(UNLIMITED));
+    cluster.until("it is led", |cluster| cluster.reports.len() == 1);
+    for count in 2..=50 {
+        let keys = vec![encode_key(&vec![200 - count; 50_000])];
+        let epoch = cluster.reports[&RegionId(1)].region.epoch;
+        cluster.steps = vec![Step { region: RegionId(1), epoch, action: Action::Split { keys } }];
+        cluster.until("it is split", |cluster| cluster.reports.len() == usize::from(count));
+    }
+    cluster.ticks(100);
+    cluster.reports.clear();
+    cluster.generation += 1;
+    cluster.until("some are reported", |cluster| !cluster.reports.is_empty());
+    assert!(cluster.reports.len() < 25, "{}", cluster.reports.len());
+    assert!(cluster.until("all are reported", |cluster| cluster.reports.len() == 50) <= 3);
 }

@@ -104,6 +104,8 @@ pub struct Cluster {
     pub victim: Option<Timestamp>,
     /// The last report of each region to the scheduler.
     pub reports: BTreeMap<RegionId, scheduler::RegionReport>,
+    /// The scheduler's generation.
+    pub generation: u64,
     /// The steps with which the scheduler answers each heartbeat.
     pub steps: Vec<scheduler::Step>,
     /// Reads of the log that stores have left to the test.
@@ -201,6 +203,7 @@ impl Cluster {
             timestamp: None,
             victim: None,
             reports: BTreeMap::new(),
+            generation: 0,
             steps: Vec::new(),
             log_reads: Vec::new(),
             sweeps: false,
@@ -402,7 +405,9 @@ impl Cluster {
             scheduler::Request::Heartbeat(heartbeat) => {
                 self.reports.extend(heartbeat.reports.into_iter().map(|it| (it.region.id, it)));
                 let (steps, first_id, ids) = (self.steps.clone(), store << 20, heartbeat.ids);
-                let heard = scheduler::Heard { steps, first_id, ids, ..Default::default() };
+                let generation = self.generation;
+                let heard =
+                    scheduler::Heard { generation, steps, first_id, ids, stores: Vec::new() };
                 Some(scheduler::Response::Heard(Box::new(heard)))
             }
             scheduler::Request::Config => Some(scheduler::Response::Config(Default::default())),

@@ -38,6 +38,9 @@ const EAGER_TICKS: u64 = 4;
 /// Maximum number of regions in a heartbeat.
 const REPORTS_MAX: usize = 2000;
 
+/// Bytes of their bounds at which it takes no further one. The scheduler refuses a large frame, however often it is sent.
+const REPORTS_BYTES_MAX: usize = 2 << 20;
+
 /// Ticks until a membership change is given up.
 pub(super) const DEADLINE_TICKS: u32 = 100;
 
@@ -173,8 +176,7 @@ impl Scheduling {
             let may_have = self.pending.extract_if(.., |store, _| stores.is_connected(*store));
             self.changed.extend(may_have.flat_map(|(_, regions)| regions));
         }
-        let changed: Vec<RegionId> =
-            std::iter::from_fn(|| self.changed.pop_first()).take(REPORTS_MAX).collect();
+        let changed = self.take_changed(regions);
         let (disk_bytes, free_bytes) = room.disk();
         let heartbeat = Heartbeat {
             store: regions.id(),
@@ -195,6 +197,19 @@ impl Scheduling {
         };
         self.sent = Some(Sent::Heartbeat(changed));
         parts.out.scheduler = Some(Request::Heartbeat(Box::new(heartbeat)));
+    }
+
+    /// Takes as many of the changed regions as fit in a heartbeat.
+    fn take_changed(&mut self, regions: &Regions) -> Vec<RegionId> {
+        let (mut taken, mut bytes) = (Vec::new(), 0);
+        while taken.len() < REPORTS_MAX
+            && bytes < REPORTS_BYTES_MAX
+            && let Some(id) = self.changed.pop_first()
+        {
+            bytes += regions.region(id).map_or(0, |it| it.start.len() + it.end.len());
+            taken.push(id);
+        }
+        taken
     }
 
     /// Requests a timestamp if jobs wait for one, or the leader of a region needs one to choose commit timestamps.
