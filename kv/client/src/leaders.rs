@@ -2,6 +2,10 @@
 //!
 //! A step names no region, so a store that does not lead forwards it, and a stale entry costs only that hop. No request
 //! waits for a lookup: entries are fetched in the background when they are missing or old.
+//!
+//! A lookup brings many regions, and costs the scheduler more than many hops cost the stores. So old entries are fetched again
+//! only once the last lookup has paid off, by requests or by time. The scheduler's load then grows with the requests, and not with
+//! the product of clients and regions.
 
 use std::collections::{BTreeMap, HashMap};
 use std::ops::Bound;
@@ -15,6 +19,10 @@ use tokio::time::Instant;
 
 /// Age at which an entry is fetched again.
 const REFRESH: Duration = Duration::from_secs(3);
+
+/// Requests that pay for one region of a lookup, and the time that does so without them.
+const REGION_REQUESTS: u32 = 4;
+const REGION_TIME: Duration = Duration::from_millis(40);
 
 /// Time for which a store that has failed is not asked, and the pause after a lookup that has brought nothing.
 const PAUSE: Duration = Duration::from_secs(1);
@@ -31,6 +39,8 @@ struct State {
     failed: HashMap<Arc<str>, Instant>,
     /// While a lookup is in flight, and after one that has failed: when the next may begin.
     not_before: Option<Instant>,
+    /// The requests that the last lookup has yet to serve, and the time at which it has paid off without them.
+    debt: Option<(u32, Instant)>,
 }
 
 struct Known {
@@ -46,8 +56,12 @@ impl Leaders {
     /// Returns the address of a key's leader, and whether the caller is to look the key up and call [`Leaders::learn`].
     pub(crate) fn of_key(&self, key: &[u8]) -> (Option<Arc<str>>, bool) {
         let (mut state, now) = (self.0.lock(), Instant::now());
-        let known = state.of_key(key);
-        let is_fresh = known.and_then(|known| known.fetched).is_some_and(|it| now < it + REFRESH);
+        state.debt = state.debt.and_then(|(requests, until)| {
+            (now < until).then_some((requests.checked_sub(1)?, until))
+        });
+        let (known, is_in_debt) = (state.of_key(key), state.debt.is_some());
+        let fetched = known.and_then(|known| known.fetched);
+        let is_fresh = fetched.is_some_and(|it| is_in_debt || now < it + REFRESH);
         let leader = known.and_then(|known| known.leader.clone());
         let leader = leader.filter(|it| state.failed.get(it).is_none_or(|until| *until <= now));
         let must_look_up = !is_fresh && state.not_before.is_none_or(|moment| moment <= now);
@@ -89,6 +103,8 @@ impl Leaders {
         };
         let addresses: HashMap<_, Arc<str>> = stores.into_iter().filter_map(address).collect();
         let (mut state, fetched) = (self.0.lock(), Instant::now());
+        let count = u32::try_from(regions.len()).unwrap_or(u32::MAX);
+        state.debt = Some((REGION_REQUESTS.saturating_mul(count), fetched + REGION_TIME * count));
         for report in regions {
             let (start, end) = (report.region.start, report.region.end);
             // A region before it that reaches into it is shadowed, since lookups take the nearest first key.
@@ -149,6 +165,33 @@ mod tests {
         leaders.failed("c");
         assert_eq!(leaders.bounds((b"b", b"z"), false, 9).unwrap(), ["c", "e"]);
         assert_eq!(leaders.of_key(b"d"), (None, true));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn old_entries_wait_until_the_last_lookup_has_paid_off() {
+        const COUNT: u32 = 200;
+        let report = |first: u32| {
+            let [start, end] = [first, first + 1].map(|it| Bytes::from(format!("{it:03}")));
+            let region = proto::peer::Region { start, end, ..Default::default() };
+            proto::scheduler::RegionReport { region, ..Default::default() }
+        };
+        let leaders = Leaders::default();
+        let learn = || {
+            let regions = (0..COUNT).map(report).collect();
+            leaders.learn(b"000", Regions { regions, stores: Vec::new() });
+        };
+        let looks_up = |key: &str| leaders.of_key(key.as_bytes()).1;
+        learn();
+        tokio::time::advance(REFRESH).await;
+        let served = (0..10_000).take_while(|_| !looks_up("007")).count();
+        assert_eq!(served, (COUNT * REGION_REQUESTS) as usize);
+        learn();
+        assert!(looks_up("999"), "a missing entry does not wait");
+        learn();
+        tokio::time::advance(REGION_TIME * (COUNT - 1)).await;
+        assert!(!looks_up("007"));
+        tokio::time::advance(REGION_TIME).await;
+        assert!(looks_up("007"));
     }
 
     #[test]
