@@ -1,9 +1,12 @@
 //! The commit of a transaction whose writes do not fit in memory: [`LargeCommit`].
 
+mod window;
+
 use bytes::Bytes;
 use futures_util::future::join_all;
 use proto::txn::{Mutation, Op, Prewrite, Timestamp, Write};
 
+use self::window::Window;
 use super::locks::{KeepAlive, STEP_KEYS, validating};
 use super::prewrite::parts;
 use super::{Lease, Transaction};
@@ -21,6 +24,10 @@ use crate::error::{Error, Result};
 pub struct LargeCommit {
     txn: Transaction,
     state: State,
+    /// Number of batches that may stay in flight when a call returns.
+    ahead: usize,
+    prewrites: Window,
+    finishes: Window,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -36,7 +43,8 @@ impl Transaction {
     /// Begins a commit that takes further writes in batches.
     #[must_use]
     pub fn into_large_commit(self) -> LargeCommit {
-        LargeCommit { txn: self, state: State::Open }
+        let (prewrites, finishes) = Default::default();
+        LargeCommit { txn: self, state: State::Open, ahead: 0, prewrites, finishes }
     }
 }
 
@@ -44,6 +52,12 @@ impl LargeCommit {
     /// Returns the transaction, to take further locks.
     pub fn transaction(&mut self) -> &mut Transaction {
         &mut self.txn
+    }
+
+    /// Lets [`LargeCommit::prewrite`] and [`LargeCommit::finish`] return while this many batches are in flight, instead of none.
+    /// A later call then reports the failure of a batch, and the last `finish` must be followed by [`LargeCommit::flush`].
+    pub fn pipeline(&mut self, batches: usize) {
+        self.ahead = batches;
     }
 
     /// Locks keys with their new values. No key may be passed twice. A key without a pessimistic lock must be unchanged
@@ -74,11 +88,15 @@ impl LargeCommit {
             common.min_commit_ts = validating(start_ts, for_update_ts);
         }
         // The other locks live as long as that of the primary is renewed.
-        let (leading, others) = mutations.split_at(is_first.into());
-        for batch in [leading, others] {
-            let sent = parts(batch).map(|part| txns.prewrite_part(&common, part, txn.lock_wait));
-            for prewritten in join_all(sent).await {
-                prewritten?;
+        let others = mutations.split_off(is_first.into());
+        for (batch, ahead) in [(mutations, 0), (others, self.ahead)] {
+            if !batch.is_empty() {
+                let (txns, common, lock_wait) = (txns.clone(), common.clone(), txn.lock_wait);
+                self.prewrites.push(&*txns.cluster.clone(), async move {
+                    let sent = parts(&batch).map(|it| txns.prewrite_part(&common, it, lock_wait));
+                    join_all(sent).await.into_iter().collect()
+                });
+                self.prewrites.shrink_to(ahead).await?;
             }
         }
         self.state = State::Open;
@@ -98,6 +116,7 @@ impl LargeCommit {
             Err(error) => Err(error),
         };
         self.finish(&keys).await;
+        let _ = self.flush().await;
         committed
     }
 
@@ -108,6 +127,7 @@ impl LargeCommit {
             self.txn.keep_alive = None;
             let primary = Vec::from_iter(self.txn.primary.clone());
             self.finish(&primary).await;
+            let _ = self.flush().await;
         }
     }
 
@@ -116,17 +136,38 @@ impl LargeCommit {
         if let State::Open = self.state {
             self.state = State::Failed;
         }
-        let (txns, start_ts) = (self.txn.snapshot.txns(), self.txn.start_ts());
+        // A prewrite that arrives after its rollback is refused.
+        self.prewrites = Window::default();
+        let (txns, start_ts) = (self.txn.snapshot.txns().clone(), self.txn.start_ts());
         let steps = keys.chunks(STEP_KEYS).map(<[Bytes]>::to_vec).map(|keys| match self.state {
             State::Committed(commit_ts) => Some(Write::Commit { keys, start_ts, commit_ts }),
             State::Open | State::Failed => Some(Write::Rollback { keys, start_ts }),
             State::Undetermined => None,
         });
         let Some(steps) = steps.collect::<Option<Vec<Write>>>() else { return false };
-        join_all(steps.into_iter().map(|step| txns.step(step))).await.iter().all(Result::is_ok)
+        self.finishes.push(&*txns.cluster.clone(), async move {
+            let outcomes = join_all(steps.into_iter().map(|step| txns.step(step))).await;
+            outcomes.into_iter().try_for_each(|it| it.map(drop))
+        });
+        self.finishes.shrink_to(self.ahead).await.is_ok()
+    }
+
+    /// Waits for the batches in flight.
+    ///
+    /// # Errors
+    /// That of the first batch that has failed. If that was a prewrite, or the future is dropped while it waits for one, the
+    /// transaction cannot be committed.
+    pub async fn flush(&mut self) -> Result<()> {
+        if let State::Open = self.state {
+            self.state = State::Failed;
+            self.prewrites.shrink_to(0).await?;
+            self.state = State::Open;
+        }
+        self.finishes.shrink_to(0).await
     }
 
     async fn commit_primary(&mut self, lease: Option<Lease>) -> Result<Timestamp> {
+        self.flush().await?;
         let (txns, start_ts) = (self.txn.snapshot.txns().clone(), self.txn.start_ts());
         let Some(primary) = self.txn.primary.clone() else { return Ok(start_ts) };
         let reads = self.txn.reads.take().and_then(|reads| reads.without(|_| false));

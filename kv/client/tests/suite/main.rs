@@ -11,6 +11,7 @@ mod client;
 mod cluster;
 mod folder;
 mod hostile;
+mod large_commits;
 mod locking;
 mod raw;
 mod regions;

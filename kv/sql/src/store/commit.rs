@@ -23,6 +23,9 @@ const SMALL_BYTES_MAX: usize = 2 << 20;
 /// Maximum number of keys of a batch.
 const BATCH_KEYS: usize = 4096;
 
+/// Number of batches that stay in flight while the next one is read. More would only queue up before other clients' writes.
+const BATCHES_AHEAD: usize = 1;
+
 /// The result of a commit that goes on in the background.
 pub(crate) type Outcome = oneshot::Receiver<Result<()>>;
 
@@ -129,6 +132,7 @@ impl Commit {
         let Commit { inner, writes, locks, locks_entries, interrupt, .. } = self;
         let start_ts = inner.start_ts();
         let (mut commit, mut batches) = (inner.into_large_commit(), Batches::new(writes, locks));
+        commit.pipeline(BATCHES_AHEAD);
         let mut prewrite = || -> Result<()> {
             while let Some(batch) = batches.next()? {
                 if locks_entries {
@@ -141,7 +145,8 @@ impl Commit {
                 }
                 interrupt.block_on(&store.runtime, commit.prewrite(batch))??;
             }
-            Ok(())
+            // They may wait for locks, and the commit cannot be interrupted.
+            Ok(interrupt.block_on(&store.runtime, commit.flush())??)
         };
         let result = prewrite().and_then(|()| outcome_of(store.block_on(commit.commit(lease))));
         let finished = finish(store, commit, batches);
@@ -196,6 +201,7 @@ fn finish(store: &Store, mut commit: LargeCommit, mut batches: Batches) -> onesh
             && commit.finish(&batch.into_iter().map(|it| it.key).collect::<Vec<_>>()).await
         {
         }
+        let _ = commit.flush().await;
         let _ = done.send(());
     });
     finished
