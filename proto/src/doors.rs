@@ -33,6 +33,8 @@ pub enum DoorMessage {
     AskLease(u64),
     /// The lease with a number: all names that have subscribers at the sender.
     Lease(u64, Vec<(Topic, Bytes)>),
+    /// Repeats [`DoorMessage::Waiting`] for many keys.
+    StillWaiting(Vec<(Key, Ticket)>),
 }
 
 /// Names with a number each.
@@ -93,6 +95,7 @@ impl DoorMessage {
             DoorMessage::Events(events) => {
                 events.iter().map(|(name, (_, key))| name.len() + key.len() + EACH).sum()
             }
+            DoorMessage::StillWaiting(list) => list.iter().map(|it| it.0.1.len() + EACH).sum(),
             DoorMessage::Lease(_, names) => names.iter().map(|it| it.1.len() + EACH).sum(),
             DoorMessage::Ask(
                 _,

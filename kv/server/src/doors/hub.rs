@@ -40,7 +40,7 @@ use crate::clock::Clock;
 use crate::config::Config;
 use crate::drive::Mode;
 
-/// Interval at which a changed setting is repeated, for the stores that have started since.
+/// Interval at which a changed setting and the blocked clients are announced again, for the stores that have missed them.
 const REPEAT_EVERY: Duration = Duration::from_secs(1);
 
 /// Number and bytes of a client's publications at which it waits for the other stores, whose queues would drop more.
@@ -74,7 +74,7 @@ impl Hub {
         removals: UnboundedReceiver<Removed>,
     ) -> Hub {
         let cluster = match mode {
-            Mode::Cluster(cluster) => Some(Arc::clone(cluster)),
+            Mode::Cluster(cluster) => Some(Arc::clone(cluster) as _),
             Mode::Solo => None,
         };
         let relay = Arc::new(Relay::new(cluster, config.store_id, Arc::clone(clock)));
@@ -103,7 +103,7 @@ impl Hub {
 
     /// Handles what the other stores and the node tell it, for the life of the server.
     pub(crate) async fn follow(&self) {
-        tokio::join!(self.follow_stores(), self.follow_removals(), self.repeat_setting());
+        tokio::join!(self.follow_stores(), self.follow_removals(), self.repeat_announcements());
     }
 
     async fn follow_removals(&self) {
@@ -113,12 +113,13 @@ impl Hub {
         }
     }
 
-    async fn repeat_setting(&self) {
-        while self.relay.bytes_max().is_some() {
+    async fn repeat_announcements(&self) {
+        while self.relay.is_in_cluster() {
             tokio::time::sleep(REPEAT_EVERY).await;
             if let Some(setting) = self.notifier.setting() {
                 self.relay.broadcast(&DoorMessage::Ask(0, setting));
             }
+            self.waiters.repeat().await;
         }
     }
 
@@ -135,6 +136,7 @@ impl Hub {
                 }
                 DoorMessage::Answer(id, counts) => self.relay.answered(from, id, counts),
                 DoorMessage::Waiting(key, since) => self.waiters.note_remote(from, key, since),
+                DoorMessage::StillWaiting(list) => self.waiters.note_list(from, list),
                 DoorMessage::Wake(key) => self.waiters.wake_from_remote(key),
                 DoorMessage::Reserve(ticket, keys, ms) => {
                     self.reservations.note_remote(ticket, keys, ms)

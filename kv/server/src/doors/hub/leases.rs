@@ -50,7 +50,7 @@ struct Granted {
 
 impl Leases {
     pub(super) fn new(relay: Arc<Relay>, channels: Arc<Channels>) -> Leases {
-        let forgotten = if relay.bytes_max().is_some() { LEASE } else { Duration::ZERO };
+        let forgotten = if relay.is_in_cluster() { LEASE } else { Duration::ZERO };
         let forgotten_until = Instant::now() + forgotten;
         Leases { relay, channels, granted: Mutex::default(), forgotten_until }
     }

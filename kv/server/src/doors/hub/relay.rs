@@ -1,18 +1,23 @@
 //! Messages to the doors of the other stores: [`Relay`].
 
+mod network;
+#[cfg(test)]
+pub(super) mod outbox;
+mod silent;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use proto::doors::{Counts, DoorMessage, Question, Ticket};
-use proto::packet::Packet;
+use proto::doors::{Counts, DoorMessage, Question, Ticket, Topic};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout_at};
 
+use self::network::Network;
+use self::silent::Silent;
 use crate::clock::Clock;
-use crate::drive::raft::Cluster;
 
 /// Time for which a question waits for a store.
 const ANSWER_TIME: Duration = Duration::from_secs(1);
@@ -23,14 +28,13 @@ const MESSAGE_BYTES_MAX: usize = 8 << 20;
 /// The way to the other stores; a standalone store has none.
 #[derive(Debug)]
 pub(crate) struct Relay {
-    cluster: Option<Arc<Cluster>>,
+    network: Option<Arc<dyn Network>>,
     store: u64,
     clock: Arc<Clock>,
     last_ticket: AtomicU64,
     /// The questions that wait for answers, by their numbers.
     asked: Mutex<BTreeMap<u64, mpsc::UnboundedSender<(u64, Counts)>>>,
-    /// Stores that have missed an answer. Nobody waits for them until they are heard again.
-    silent: Mutex<BTreeSet<u64>>,
+    silent: Mutex<Silent>,
 }
 
 /// Forgets a question when it is dropped.
@@ -43,9 +47,9 @@ impl Drop for Asked<'_> {
 }
 
 impl Relay {
-    pub(super) fn new(cluster: Option<Arc<Cluster>>, store: u64, clock: Arc<Clock>) -> Relay {
+    pub(super) fn new(network: Option<Arc<dyn Network>>, store: u64, clock: Arc<Clock>) -> Relay {
         Relay {
-            cluster,
+            network,
             store,
             clock,
             last_ticket: AtomicU64::new(0),
@@ -68,42 +72,51 @@ impl Relay {
 
     /// Returns a store whose release lacks collections, if there is one. It would skip their raft entries.
     pub(crate) fn outdated_store(&self) -> Option<u64> {
-        let cluster = self.cluster.as_ref()?;
-        let outdated = cluster.gossip.releases.outdated();
-        outdated.into_iter().find(|store| cluster.peers.status().iter().any(|it| it.id == *store))
+        let network = self.network.as_ref()?;
+        network.gossip().releases.outdated().into_iter().find(|store| network.is_member(*store))
+    }
+
+    pub(super) fn is_in_cluster(&self) -> bool {
+        self.network.is_some()
     }
 
     /// Returns the largest message in bytes, if there is a limit.
     pub(crate) fn bytes_max(&self) -> Option<usize> {
-        self.cluster.as_ref().map(|_| MESSAGE_BYTES_MAX)
+        self.network.as_ref().map(|_| MESSAGE_BYTES_MAX)
     }
 
     /// Waits for a message; `None` if none can come.
     pub(super) async fn receive(&self) -> Option<(u64, DoorMessage)> {
-        let (from, message) = self.cluster.as_ref()?.gossip.doors.receive().await;
-        self.silent.lock().remove(&from);
+        let (from, message) = self.network.as_ref()?.gossip().doors.receive().await;
+        let answered = if let DoorMessage::Answer(id, _) = message { Some(id) } else { None };
+        self.silent.lock().heard(from, answered, Instant::now(), || {
+            let (id, empty) = (self.ticket().0, Question::Subscribers(Topic::Channel, Vec::new()));
+            self.send(from, DoorMessage::Ask(id, empty));
+            id
+        });
         Some((from, message))
     }
 
     pub(super) fn send(&self, to: u64, message: DoorMessage) {
-        if let Some(cluster) =
-            self.cluster.as_ref().filter(|_| message.size_bytes() <= MESSAGE_BYTES_MAX + 1024)
+        if let Some(network) =
+            self.network.as_ref().filter(|_| message.size_bytes() <= MESSAGE_BYTES_MAX + 1024)
         {
-            drop(cluster.peers.send(to, vec![Packet::Doors(message)]));
+            network.send(to, message);
         }
     }
 
     /// Returns the connected stores that read these messages.
     pub(super) fn stores(&self) -> BTreeSet<u64> {
-        let Some(cluster) = &self.cluster else { return BTreeSet::new() };
-        let connected =
-            cluster.peers.status().into_iter().filter(|it| it.connected).map(|it| it.id);
-        connected.filter(|it| cluster.gossip.releases.has_collections(*it)).collect()
+        self.network.as_ref().map(|it| it.stores()).unwrap_or_default()
     }
 
     /// Sends a message to all connected stores that read it.
     pub(super) fn broadcast(&self, message: &DoorMessage) {
-        self.stores().into_iter().for_each(|store| self.send(store, message.clone()));
+        self.send_each(self.stores(), message);
+    }
+
+    pub(super) fn send_each(&self, stores: impl IntoIterator<Item = u64>, message: &DoorMessage) {
+        stores.into_iter().for_each(|store| self.send(store, message.clone()));
     }
 
     /// Asks some stores, and returns all answers that come in time.
@@ -111,10 +124,10 @@ impl Relay {
         if stores.is_empty() {
             return Vec::new();
         }
-        let mut awaited = &stores - &self.silent.lock();
+        let mut awaited = self.silent.lock().awaited(&stores);
         let all =
             self.exchange(&stores, question, &mut awaited, Instant::now() + ANSWER_TIME).await;
-        self.silent.lock().append(&mut awaited);
+        self.silent.lock().missed(awaited);
         all
     }
 
@@ -134,7 +147,7 @@ impl Relay {
         let (asked, (sender, mut answers)) =
             (Asked(self, self.ticket().0), mpsc::unbounded_channel());
         self.asked.lock().insert(asked.1, sender);
-        stores.iter().for_each(|it| self.send(*it, DoorMessage::Ask(asked.1, question.clone())));
+        self.send_each(stores.iter().copied(), &DoorMessage::Ask(asked.1, question));
         let mut all = Vec::new();
         while !awaited.is_empty()
             && let Ok(Some((from, counts))) = timeout_at(deadline, answers.recv()).await
@@ -149,5 +162,36 @@ impl Relay {
         if let Some(sender) = self.asked.lock().get(&id) {
             drop(sender.send((from, counts)));
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::outbox::Outbox;
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_store_that_answers_late_stalls_only_the_first_question() {
+        let (relay, outbox) = Outbox::relay(1, 2);
+        let wait = async || {
+            let began = Instant::now();
+            relay.ask([2].into(), Question::FlushScripts).await;
+            began.elapsed()
+        };
+        let answer_all = async || {
+            for (_, message) in outbox.take() {
+                let DoorMessage::Ask(id, _) = message else { panic!("{message:?}") };
+                outbox.gossip().doors.deliver(2, DoorMessage::Answer(id, Vec::new()));
+                relay.receive().await;
+            }
+        };
+        assert_eq!(wait().await, ANSWER_TIME);
+        for _ in 0..3 {
+            tokio::time::advance(ANSWER_TIME).await;
+            answer_all().await;
+            assert_eq!(wait().await, Duration::ZERO);
+        }
+        answer_all().await;
+        assert_eq!(wait().await, ANSWER_TIME, "it has answered in time, and is awaited again");
     }
 }

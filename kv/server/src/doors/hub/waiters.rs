@@ -1,12 +1,16 @@
 //! The blocked clients of a store: [`Waiters`].
 //!
 //! A write of a key sends a [`Baton`] along the key's queue, from the oldest client on. Whoever has it tries its command
-//! again. Stores tell each other the oldest ticket of each queue: so a write wakes only the stores that wait, and a client
-//! leaves its turn to an older one at another store, until that store tells that it is served. Clients also look for
+//! again. Stores [announce](announcements) the oldest ticket of each queue: so a write wakes only the stores that wait, and
+//! a client leaves its turn to an older one at another store, until that store tells that it is served. Clients also look for
 //! themselves every second, in case a message was lost.
 
+mod announcements;
+mod baton;
+#[cfg(test)]
+mod tests;
+
 use std::collections::BTreeMap;
-use std::ops::Bound;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};
 use std::time::Duration;
@@ -16,20 +20,20 @@ use engine::Cf;
 use parking_lot::Mutex;
 use proto::doors::{self, DoorMessage, Ticket};
 use tokio::sync::mpsc;
-use tokio::time::{Instant, timeout};
+use tokio::time::{Instant, sleep};
 use types::Group;
 use types::layout::Key;
 
+pub(crate) use self::baton::{Baton, Handover};
+
+use self::announcements::Announcements;
 use super::relay::Relay;
 
-/// Time for which another store's ticket counts unless it is repeated.
-const REMOTE_LIFE: Duration = Duration::from_secs(3);
+/// Bytes of keys at which a list of queues goes on in another message.
+const LIST_BYTES: usize = 64 << 10;
 
-/// Longest time for which a writer's next command waits for the clients that it has woken.
-const HANDOVER: Duration = Duration::from_millis(250);
-
-/// The holder of a baton that no client has had yet.
-const START: Ticket = (0, 0);
+/// Pause between those messages, so that a long list does not fill the queues of the connections.
+const LIST_PAUSE: Duration = Duration::from_millis(1);
 
 /// The queues of all keys.
 #[derive(Debug)]
@@ -45,17 +49,15 @@ struct State {
     queues: BTreeMap<Key, Queue>,
     /// The blocked connections, by their ids.
     blocked: BTreeMap<u64, mpsc::UnboundedSender<Wake>>,
-    swept: Option<Instant>,
 }
 
 #[derive(Debug, Default)]
 struct Queue {
     /// The clients here.
     local: BTreeMap<Ticket, Waiter>,
-    /// The oldest ticket at each other store, and until when it counts.
-    remote: BTreeMap<u64, (Ticket, Instant)>,
-    /// The ticket that the other stores were last told.
+    /// The oldest of them, from the moment that one is blocked.
     announced: Option<Ticket>,
+    announcements: Announcements,
     /// The client that has left the last write to older ones at other stores.
     deferred: Option<Ticket>,
 }
@@ -71,7 +73,11 @@ struct Waiter {
 
 impl Queue {
     fn has_remote_before(&self, ticket: Ticket) -> bool {
-        self.remote.values().any(|(other, until)| *other < ticket && *until > Instant::now())
+        self.announcements.has_before(ticket, Instant::now())
+    }
+
+    fn is_unused(&self) -> bool {
+        self.local.is_empty() && self.announcements.is_empty()
     }
 
     /// Ends the deferral if no older client is left at another store. Returns whether it did.
@@ -105,29 +111,6 @@ pub(crate) enum Wake {
 pub(crate) enum Unblocked {
     Timeout,
     Error,
-}
-
-/// The turn of a client to try its command. It passes to the next in the queue when it is dropped.
-#[derive(Debug)]
-pub(crate) struct Baton {
-    waiters: Arc<Waiters>,
-    key: Key,
-    holder: Ticket,
-    /// The kinds of elements that the key was found not to have.
-    lacks: Vec<Rivalry>,
-    /// Whether it has [claimed](Waiter::is_claimed) its holder.
-    has_claim: bool,
-    /// Whether it has passed over claimed clients. It then goes to them last.
-    has_skipped: bool,
-    /// Lives as long as the writer has to wait; `None` if the writer is at another store.
-    pub(crate) writer: Option<mpsc::Sender<()>>,
-}
-
-/// A writer's wait for the clients that it has woken.
-#[derive(Debug)]
-pub(crate) struct Handover {
-    pub(crate) sender: mpsc::Sender<()>,
-    receiver: mpsc::Receiver<()>,
 }
 
 /// A client's place in the queues of its keys. It leaves them when it is dropped.
@@ -195,14 +178,11 @@ impl Waiters {
     ) {
         let state = self.state.lock();
         let Some(queue) = state.queues.get(key) else { return };
-        queue
-            .remote
-            .keys()
-            .for_each(|store| self.relay.send(*store, DoorMessage::Wake(on_wire(key))));
+        self.relay.send_each(queue.announcements.rivals(), &DoorMessage::Wake(on_wire(key)));
         let is_awaited = !queue.local.is_empty();
         drop(state);
         if is_awaited {
-            self.start(key.clone(), writer());
+            Baton::start(self, key.clone(), writer());
         }
     }
 
@@ -213,52 +193,90 @@ impl Waiters {
     }
 
     pub(super) fn wake_from_remote(self: &Arc<Self>, (cf, key): doors::Key) {
-        Cf::from_number(cf).into_iter().for_each(|cf| self.start((cf, key.clone()), None));
+        Cf::from_number(cf).into_iter().for_each(|cf| Baton::start(self, (cf, key.clone()), None));
     }
 
+    /// Takes a change of another store's oldest ticket.
     pub(super) fn note_remote(
         self: &Arc<Self>,
         store: u64,
-        (cf, key): doors::Key,
+        key: doors::Key,
         since: Option<Ticket>,
     ) {
-        let (Some(cf), now) = (Cf::from_number(cf), Instant::now()) else { return };
-        let key = (cf, key);
-        since.into_iter().for_each(|ticket| self.relay.observe(ticket));
-        self.update(&key, |queue| match since {
-            // The key may have been written here before this store knew.
-            Some(ticket) if queue.remote.insert(store, (ticket, now + REMOTE_LIFE)).is_none() => {
-                self.relay.send(store, DoorMessage::Wake(on_wire(&key)));
+        // The key may have been written here before this store knew.
+        if self.note(store, key.clone(), since) && since.is_some() {
+            self.relay.send(store, DoorMessage::Wake(key));
+        }
+    }
+
+    /// Takes a part of another store's list. It wakes nobody, since clients look for themselves as often as lists come.
+    pub(super) fn note_list(self: &Arc<Self>, store: u64, list: Vec<(doors::Key, Ticket)>) {
+        for (key, since) in list {
+            self.note(store, key, Some(since));
+        }
+    }
+
+    /// Lists the queues with blocked clients to all stores, and forgets the announcements that have expired.
+    pub(super) async fn repeat(&self) {
+        let mut next = self.repeat_from((Cf::Default, Bytes::new()));
+        while let Some(key) = next {
+            sleep(LIST_PAUSE).await;
+            next = self.repeat_from(key);
+        }
+    }
+
+    /// Does that for as many keys as one message takes. Returns the next key, if there is one.
+    fn repeat_from(&self, first: Key) -> Option<Key> {
+        let (mut state, now) = (self.state.lock(), Instant::now());
+        let (mut list, mut unused, mut bytes, mut next) = (Vec::new(), Vec::new(), 0, None);
+        for (key, queue) in state.queues.range_mut(first..) {
+            if bytes >= LIST_BYTES {
+                next = Some(key.clone());
+                break;
             }
-            Some(_) => {}
-            None => drop(queue.remote.remove(&store)),
+            queue.announcements.expire(now);
+            if let Some(since) = queue.announced {
+                queue.announcements.broadcast(now);
+                list.push((on_wire(key), since));
+                bytes += key.1.len() + size_of::<Ticket>();
+            } else if queue.is_unused() {
+                unused.push(key.clone());
+            }
+        }
+        unused.iter().for_each(|key| drop(state.queues.remove(key)));
+        self.queues.store(state.queues.len(), SeqCst);
+        // Under the lock, so that it overtakes no change.
+        if !list.is_empty() {
+            self.relay.broadcast(&DoorMessage::StillWaiting(list));
+        }
+        next
+    }
+
+    /// Records another store's oldest ticket. Returns whether that store is a new rival.
+    fn note(self: &Arc<Self>, store: u64, (cf, key): doors::Key, since: Option<Ticket>) -> bool {
+        let Some(cf) = Cf::from_number(cf) else { return false };
+        let (key, mut is_new, mut is_next) = ((cf, key), false, false);
+        since.into_iter().for_each(|ticket| self.relay.observe(ticket));
+        self.update(&key, |queue| {
+            is_new = queue.announcements.received(store, since, Instant::now());
+            if is_new && queue.announcements.is_known() {
+                // It has missed the changes since the last broadcast.
+                self.relay.send(store, DoorMessage::Waiting(on_wire(&key), queue.announced));
+            }
+            is_next = queue.end_deferral();
         });
-        let mut state = self.state.lock();
-        let is_next = state.queues.get_mut(&key).is_some_and(Queue::end_deferral);
-        if state.swept.is_none_or(|it| it + REMOTE_LIFE < now) {
-            state.swept = Some(now);
-            state
-                .queues
-                .retain(|_, it| !it.local.is_empty() || it.remote.values().any(|it| it.1 > now));
-            self.queues.store(state.queues.len(), SeqCst);
-        }
-        drop(state);
         if is_next {
-            self.start(key, None);
+            Baton::start(self, key, None);
         }
+        is_new
     }
 
-    fn start(self: &Arc<Self>, key: Key, writer: Option<mpsc::Sender<()>>) {
-        let (waiters, (lacks, has_claim, has_skipped)) = (Arc::clone(self), Default::default());
-        drop(Baton { waiters, key, holder: START, lacks, has_claim, has_skipped, writer });
-    }
-
-    /// Changes the queue of a key, which exists only while somebody waits.
+    /// Changes the queue of a key, which exists only while somebody waits, or has waited lately.
     fn update(&self, key: &Key, change: impl FnOnce(&mut Queue)) {
         let mut state = self.state.lock();
         let queue = state.queues.entry(key.clone()).or_default();
         change(queue);
-        if queue.local.is_empty() && queue.remote.is_empty() {
+        if queue.is_unused() {
             state.queues.remove(key);
         }
         self.queues.store(state.queues.len(), SeqCst);
@@ -266,16 +284,23 @@ impl Waiters {
 
     fn announce(&self, key: &Key, queue: &mut Queue) {
         queue.announced = queue.local.keys().next().copied();
-        self.relay.broadcast(&DoorMessage::Waiting(on_wire(key), queue.announced));
+        let (message, now) = (DoorMessage::Waiting(on_wire(key), queue.announced), Instant::now());
+        let is_new = queue.announced.is_some() && queue.announcements.needs_broadcast(now);
+        if is_new && self.relay.is_in_cluster() {
+            queue.announcements.broadcast(now);
+            self.relay.broadcast(&message);
+        } else {
+            self.relay.send_each(queue.announcements.rivals(), &message);
+        }
     }
 }
 
 impl Place {
-    /// Records that the client is blocked, or still is.
+    /// Records that the client is blocked.
     pub(crate) fn block(&self) {
         for key in &self.keys {
             self.waiters.update(key, |queue| {
-                if queue.announced.is_none_or(|it| it == self.ticket) {
+                if queue.announced.is_none() {
                     self.waiters.announce(key, queue);
                 }
             });
@@ -295,133 +320,5 @@ impl Drop for Place {
                 }
             });
         }
-    }
-}
-
-impl Baton {
-    pub(crate) fn key(&self) -> &Key {
-        &self.key
-    }
-
-    /// Notes that the key has no element of a kind, so that others who want one are passed over.
-    pub(crate) fn lacks(&mut self, kind: Option<Rivalry>) {
-        self.lacks.extend(kind);
-    }
-
-    /// Whether an older client is blocked on the key at another store. If so, a new baton starts here once none is.
-    pub(crate) fn defers(&self) -> bool {
-        let mut state = self.waiters.state.lock();
-        let Some(queue) = state.queues.get_mut(&self.key) else { return false };
-        let defers = queue.has_remote_before(self.holder);
-        queue.deferred = defers.then_some(self.holder);
-        defers
-    }
-
-    /// Returns the next client that may find something.
-    fn next(&mut self) -> Option<(Ticket, mpsc::UnboundedSender<Wake>)> {
-        let mut state = self.waiters.state.lock();
-        let local = &mut state.queues.get_mut(&self.key)?.local;
-        if let Some(holder) = local.get_mut(&self.holder).filter(|_| self.has_claim) {
-            holder.is_claimed = false;
-        }
-        self.has_claim = false;
-        // Concurrent writes go to different clients, whose attempts then share a sync.
-        if self.holder == START
-            && self.writer.is_some()
-            && let Some((at, (ticket, free))) =
-                local.iter_mut().enumerate().find(|it| !it.1.1.is_claimed)
-        {
-            free.is_claimed = free.kind.is_some();
-            (self.has_claim, self.has_skipped) = (free.is_claimed, at > 0);
-            return Some((*ticket, free.sender.clone()));
-        }
-        let after = |ticket| {
-            let mut later = local.range((Bound::Excluded(ticket), Bound::Unbounded));
-            later.find(|(_, it)| it.kind.as_ref().is_none_or(|kind| !self.lacks.contains(kind)))
-        };
-        let skipped = || std::mem::take(&mut self.has_skipped).then(|| after(START))?;
-        let (ticket, waiter) = after(self.holder).or_else(skipped)?;
-        Some((*ticket, waiter.sender.clone()))
-    }
-}
-
-impl Drop for Baton {
-    fn drop(&mut self) {
-        if let Some((holder, sender)) = self.next() {
-            drop(sender.send(Wake::Turn(Baton {
-                waiters: Arc::clone(&self.waiters),
-                key: self.key.clone(),
-                holder,
-                lacks: std::mem::take(&mut self.lacks),
-                has_claim: self.has_claim,
-                has_skipped: self.has_skipped,
-                writer: self.writer.take(),
-            })));
-        }
-    }
-}
-
-impl Default for Handover {
-    fn default() -> Handover {
-        let (sender, receiver) = mpsc::channel(1);
-        Handover { sender, receiver }
-    }
-}
-
-impl Handover {
-    /// Waits until the batons have gone round, so that the writer's next command sees what the others have taken.
-    pub(crate) async fn finish(mut self) {
-        drop(self.sender);
-        let _ = timeout(HANDOVER, self.receiver.recv()).await;
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    /// Otherwise the client would sit out its courtesy for each element that an older one takes.
-    #[test]
-    fn a_client_that_has_deferred_gets_its_turn_once_no_older_one_is_left() {
-        let relay = Arc::new(Relay::new(None, 1, Arc::default()));
-        let (waiters, key) = (Arc::new(Waiters::new(relay)), (Cf::Default, Bytes::from("list")));
-        let announce = |store, since| waiters.note_remote(store, on_wire(&key), since);
-        announce(2, Some((1, 2)));
-        announce(3, Some((2, 3)));
-        let mut place =
-            waiters.enter(std::slice::from_ref(&key), Some(Rivalry::Elements(Group::List)), 7);
-        let mut defers = || match place.wakes.try_recv() {
-            Ok(Wake::Turn(baton)) => Some(baton.defers()),
-            _ => None,
-        };
-        waiters.wake(&key, || None);
-        assert_eq!(defers(), Some(true));
-        announce(2, None);
-        assert_eq!(defers(), None, "the client of store 3 is older too");
-        announce(3, Some((u64::MAX / 2, 3)));
-        assert_eq!(defers(), Some(false));
-        announce(3, None);
-        assert_eq!(defers(), None, "it has had its turn");
-    }
-
-    #[test]
-    fn concurrent_writes_wake_different_clients_and_none_is_left_out() {
-        let relay = Arc::new(Relay::new(None, 1, Arc::default()));
-        let (waiters, key) = (Arc::new(Waiters::new(relay)), (Cf::Default, Bytes::from("list")));
-        let [mut older, mut younger] = [1, 2].map(|id| {
-            waiters.enter(std::slice::from_ref(&key), Some(Rivalry::Elements(Group::List)), id)
-        });
-        let take = |place: &mut Place| match place.wakes.try_recv() {
-            Ok(Wake::Turn(baton)) => baton,
-            other => panic!("no turn: {other:?}"),
-        };
-        let writer = Handover::default();
-        (0..2).for_each(|_| waiters.wake(&key, || Some(writer.sender.clone())));
-        let (mut first, second) = (take(&mut older), take(&mut younger));
-        first.lacks(Some(Rivalry::Elements(Group::List)));
-        drop(first);
-        // The younger one is served, and the second write may have added more.
-        drop((younger, second));
-        take(&mut older);
     }
 }

@@ -144,7 +144,6 @@ async fn wait(
                     break;
                 }
                 look = Instant::now() + LOOK_EVERY;
-                place.block();
                 None
             }
             Some(()) = OptionFuture::from(session.subscriber.as_ref().map(Subscriber::filled)) => {
