@@ -1,18 +1,20 @@
 //! The way of a transaction's requests to the leaders of their keys.
 //!
 //! The keys of a request are grouped by the store that leads them, and the groups are sent in parallel. A store divides its
-//! group further by region, so the client's knowledge of the regions need not be exact.
+//! group further by region, so the client's knowledge of the regions need not be exact. A group of long keys goes in several
+//! requests, since each must fit in a raft entry.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use futures_util::future::join_all;
-use proto::txn::{self, Read, Target, keys};
+use proto::txn::{self, Read, Target, Write, keys};
 use proto::{Request, Response, scheduler};
 use tokio::time::Instant;
 
 use super::Cluster;
+use super::prewrite::PREWRITE_BYTES;
 use super::requests::unexpected;
 use crate::client::{Call, Client};
 use crate::error::{Error, Result};
@@ -21,20 +23,20 @@ use crate::error::{Error, Result};
 const LOOKUP_REGIONS: u32 = 256;
 
 impl Client {
-    /// Sends a read or a step, in parts if several stores lead its keys.
+    /// Sends a read or a step, in parts if several stores lead its keys or they are too long.
     pub(super) async fn send_to_leaders(&self, request: Request) -> Result<Response> {
-        let mut groups: BTreeMap<Option<Arc<str>>, Vec<usize>> = BTreeMap::new();
-        if let Some(Target::Keys(keys)) = target_of(&request)
-            && keys.len() > 1
-        {
-            for (place, key) in keys.iter().enumerate() {
-                groups.entry(self.leader_of(key)).or_default().push(place);
+        let groups = match target_of(&request) {
+            Some(Target::Keys(keys)) if keys.len() > 1 => {
+                // Its sender has sized a prewrite, which in parts could not commit in one phase.
+                let is_sized = matches!(request, Request::TxnWrite(Write::Prewrite(_)));
+                self.groups(&keys, if is_sized { usize::MAX } else { PREWRITE_BYTES })
             }
-        }
+            _ => Vec::new(),
+        };
         if groups.len() <= 1 {
             return self.send_whole(request, None).await;
         }
-        let parts = groups.values().map(|places| match &request {
+        let parts = groups.iter().map(|places| match &request {
             Request::TxnRead(read) => self.send_whole(Request::TxnRead(read.part(places)), None),
             Request::TxnWrite(write) => {
                 self.send_whole(Request::TxnWrite(write.part(places)), None)
@@ -42,9 +44,25 @@ impl Client {
             _ => unreachable!("only these have keys"),
         });
         let responses = joined(join_all(parts).await, matches!(request, Request::TxnWrite(_)))?;
-        let places = groups.values().map(Vec::as_slice);
-        let count = groups.values().map(Vec::len).sum();
+        let places = groups.iter().map(Vec::as_slice);
+        let count = groups.iter().map(Vec::len).sum();
         Ok(Response::Txn(txn::Response::join(responses.iter().zip(places), count)))
+    }
+
+    /// Returns the places of the keys, by leader. A group ends once its keys reach `bytes_max`.
+    fn groups(&self, keys: &[&Bytes], bytes_max: usize) -> Vec<Vec<usize>> {
+        let (mut open, mut full) = (BTreeMap::<_, (Vec<usize>, usize)>::new(), Vec::new());
+        for (place, key) in keys.iter().enumerate() {
+            let (places, bytes) = open.entry(self.leader_of(key)).or_default();
+            if *bytes >= bytes_max {
+                full.push(std::mem::take(places));
+                *bytes = 0;
+            }
+            places.push(place);
+            *bytes += key.len();
+        }
+        full.extend(open.into_values().map(|(places, _)| places));
+        full
     }
 
     /// Returns the address of the store to which a request of a transaction goes first, if that is known.

@@ -66,6 +66,7 @@ fn tests() -> Vec<Trial> {
         transactions::of_two_that_wait_for_each_other_one_fails,
         leaderless::a_leaderless_store_is_missed_by_nobody,
         availability::a_leaderless_cluster_always_takes_writes,
+        transactions::long_keys_are_locked_committed_and_resolved,
         transactions::old_versions_are_removed,
         transactions::the_command_line_has_transactions,
         transactions::a_lock_of_a_dead_client_is_resolved,

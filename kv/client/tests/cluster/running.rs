@@ -10,6 +10,8 @@ use tempfile::TempDir;
 
 /// The programs, and the folder of a cluster.
 pub(crate) struct Programs {
+    /// A raft entry may take about a sixth of it.
+    pub(crate) wal_segment_size: &'static str,
     folder: TempDir,
 }
 
@@ -34,7 +36,7 @@ impl Programs {
         {
             link(&others.as_ref().map_or(own.into(), |it| Path::new(it).join(name)), name);
         }
-        Programs { folder }
+        Programs { wal_segment_size: "1MiB", folder }
     }
 
     pub(crate) fn path(&self) -> PathBuf {
@@ -45,7 +47,7 @@ impl Programs {
     fn command(&self, command: &str) -> Command {
         let mut program = Command::new(self.folder.path().join("tinykv"));
         program.args(["cluster", "--path"]).arg(self.path()).args(command.split(' '));
-        program.env("TINYKV_WAL_SEGMENT_SIZE", "1MiB");
+        program.env("TINYKV_WAL_SEGMENT_SIZE", self.wal_segment_size);
         program
     }
 

@@ -91,6 +91,28 @@ pub(crate) fn transfers_between_regions_lose_no_money() {
     });
 }
 
+/// The keys together exceed a raft entry, although they are few.
+pub(crate) fn long_keys_are_locked_committed_and_resolved() {
+    let mut programs = Programs::new();
+    programs.wal_segment_size = "4MiB";
+    let running = programs.start("");
+    let keys = Vec::from_iter((0..30).map(|it| Bytes::from(vec![it; 50_000])));
+    Runtime::new().unwrap().block_on(async {
+        let client = Client::connect(running.native.clone(), Options::default()).await.unwrap();
+        let mut txn = client.begin().await.unwrap();
+        txn.get_for_update("primary").await.unwrap();
+        txn.batch_get_for_update(&keys).await.unwrap();
+        keys.iter().for_each(|key| txn.put(key.clone(), "value"));
+        txn.commit().await.unwrap();
+        let txn = client.begin().await.unwrap();
+        assert_eq!(txn.batch_get(&keys).await.unwrap(), vec![Some("value".into()); keys.len()]);
+        let mut wait = Wait::new("the locks are removed");
+        while !client.locks("", None, 1).await.unwrap().is_empty() {
+            wait.pause();
+        }
+    });
+}
+
 /// Returns the number of versions of a key.
 async fn versions(client: &Client, key: &'static str) -> usize {
     client.versions(key).await.unwrap().versions.len()
