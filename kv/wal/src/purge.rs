@@ -2,7 +2,9 @@
 //!
 //! Segments are freed oldest first, without gaps, so that replay never sees an entry without the
 //! item that removed it. Small amounts of live data are rewritten at the end of the log; a group
-//! with more is reported instead, so that its owner compacts it.
+//! with more is reported instead, so that its owner compacts it. All groups are reported when their
+//! small amounts add up to more than a purge rewrites: the log would otherwise move them for ever,
+//! and grow with their number.
 //!
 //! A rewritten run only moves entries that the group has. Replaying it once, twice or not at all
 //! yields the same entries as long as the old segments are there, and these are removed only after
@@ -21,8 +23,8 @@ pub struct PurgeReport {
     pub freed: usize,
     /// Bytes of entries and keys that were written again.
     pub rewritten_bytes: u64,
-    /// Groups that hold too much of the oldest segments to be rewritten, with the oldest segment
-    /// each of them needs. Compact these.
+    /// Groups that hold too much of the oldest segments to be rewritten, alone or together, with the
+    /// oldest segment each of them needs. Compact these.
     pub blocked_by: Vec<(GroupId, u32)>,
 }
 
@@ -46,7 +48,24 @@ pub(crate) fn plan(state: &State, current: u32, options: &Options, credit: u64) 
         // The segments to free hold no live data: no need to scan the groups.
         return PurgePlan { limit: wanted, ..PurgePlan::default() };
     }
-    plan_rewrite(state, (wanted, total), options, credit)
+    let mut plan = plan_rewrite(state, (wanted, total), options, credit);
+    if let Some(all) = crowd(state, wanted, options) {
+        plan.blocked_by = all;
+    }
+    plan
+}
+
+/// Returns all groups with data below `limit`, each with its oldest segment, if the stragglers among them hold more
+/// together than one purge rewrites.
+fn crowd(state: &State, limit: u32, options: &Options) -> Option<Vec<(GroupId, u32)>> {
+    let live = state.segments.range(..limit).map(|(seq, _)| state.index.usage().of(*seq));
+    if live.sum::<u64>() <= options.rewrite_bytes_max {
+        return None;
+    }
+    let held = held_below(state, limit);
+    let stragglers = held.values().map(|it| it.0).filter(|it| *it <= options.straggler_bytes_max);
+    let is_crowded = stragglers.sum::<u64>() > options.rewrite_bytes_max;
+    is_crowded.then(|| held.into_iter().map(|(id, (_, oldest))| (id, oldest)).collect())
 }
 
 /// Plans the purge of the segments below `wanted`, which hold live data, in a log of `total` bytes.

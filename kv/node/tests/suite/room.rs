@@ -16,6 +16,21 @@ fn measurement(spare_bytes: u64) -> Report<u64> {
     Report::Room(RoomReport { disk, unapplied_bytes: 0, log_is_full: false })
 }
 
+/// No log is long enough for a truncation, and the periodic purge would come after the disk is full.
+#[test]
+fn the_log_is_purged_once_it_has_grown_by_a_segment() {
+    let mut cluster = Cluster::open(1, ReadMode::Quorum, None);
+    cluster.ticks(30);
+    STORES.into_iter().for_each(|store| cluster.node(store).report(measurement(20 << 20)));
+    for count in 1..=10 {
+        let append =
+            Write::Append { cf: Cf::Default, key: "a".into(), tail: vec![0; 100_000].into() };
+        cluster.ask(1, Chunk::from(vec![append.into()]));
+        cluster.ticks(2);
+        assert_eq!(cluster.purging.len(), if count < 10 { 0 } else { 3 }, "after {count} writes");
+    }
+}
+
 #[test]
 fn writes_that_outrun_the_measurements_wait_for_the_next_one() {
     let mut cluster = Cluster::open(1, ReadMode::Quorum, None);

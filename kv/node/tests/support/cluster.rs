@@ -84,6 +84,8 @@ pub struct Cluster {
     pub sent_entries: BTreeMap<u64, usize>,
     /// Measurements of regions that have run.
     pub measurements: u64,
+    /// The stores that have asked for a purge of their log, which never ends.
+    pub purging: BTreeSet<u64>,
     /// Stores that are isolated in both directions.
     pub silent: BTreeSet<u64>,
     /// A store whose messages to another one are lost.
@@ -192,6 +194,7 @@ impl Cluster {
             peer_messages: 0,
             sent_entries: BTreeMap::new(),
             measurements: 0,
+            purging: BTreeSet::new(),
             silent: BTreeSet::new(),
             mute: None,
             starved: BTreeSet::new(),
@@ -361,6 +364,7 @@ impl Cluster {
                         self.measurements += 1;
                         it.node.report(Report::Measured(Some(task.run())));
                     }
+                    Work::Purge => drop(self.purging.insert(store)),
                     Work::Sweep(task) if self.sweeps => it.node.report(Report::Swept(task.run())),
                     _ => {}
                 }

@@ -67,6 +67,23 @@ fn a_segment_that_holds_more_than_the_budget_still_names_who_blocks_it() {
 }
 
 #[test]
+fn the_log_keeps_its_size_however_many_groups_share_it() {
+    for groups in [1, 30, 1000] {
+        let mut wal = model::open(&MemFs::new(), &options()).unwrap().0;
+        for number in 0..3000 {
+            append(&mut wal, 1 + number % groups, 1 + number / groups, 900);
+            if number % 5 == 0 {
+                for (group, _) in wal.purge().unwrap().blocked_by {
+                    let last = wal.last_index(group).unwrap();
+                    compact(&mut wal, group.0, last + 1);
+                }
+            }
+            assert!(wal.metrics().segments <= 6, "{groups} groups: {:?}", wal.metrics());
+        }
+    }
+}
+
+#[test]
 fn small_groups_are_rewritten_together() {
     let (fs, groups) = (MemFs::new(), (10..210).map(GroupId));
     let mut wal = model::open(&fs, &options()).unwrap().0;

@@ -13,18 +13,25 @@ use crate::ready::{Notice, RoomReport, Work};
 /// Maximum number of ticks between two purges of the log.
 const PURGE_TICKS: u64 = 200;
 
+/// Bytes of the log after which it is purged earlier, and the part of a small disk: about a segment. Many regions with short
+/// logs truncate none of them until a purge asks for that.
+const PURGE_BYTES: u64 = 64 << 20;
+const PURGE_PART: u64 = 32;
+
 /// The disk of a store.
 #[derive(Debug)]
 pub(super) struct Space {
     room: Room,
     /// Truncations of raft logs before the last purge.
     compactions: u64,
+    /// Bytes written to the log since then.
+    unpurged_bytes: u64,
     is_purging: bool,
 }
 
 impl Space {
     pub(super) fn new(room: Room) -> Space {
-        Space { room, compactions: 0, is_purging: false }
+        Space { room, compactions: 0, unpurged_bytes: 0, is_purging: false }
     }
 
     pub(super) fn room(&self) -> &Room {
@@ -35,7 +42,7 @@ impl Space {
         &mut self.room
     }
 
-    /// Measures the disk periodically, reacts to a shortage, and purges the log periodically and after each truncation.
+    /// Measures the disk periodically, reacts to a shortage, and purges the log when that is due.
     pub(super) fn tick<R>(&mut self, parts: &mut Parts<'_, R>) {
         let now = parts.now.ticks;
         if now.is_multiple_of(MEASURE_TICKS) || self.room.is_overbooked() {
@@ -47,14 +54,17 @@ impl Space {
             self.lead_elsewhere(parts);
         }
         let compactions = parts.shards.regions().compactions();
-        if (compactions != self.compactions || now.is_multiple_of(PURGE_TICKS)) && !self.is_purging
-        {
-            (self.compactions, self.is_purging) = (compactions, true);
+        let is_due = compactions != self.compactions
+            || now.is_multiple_of(PURGE_TICKS)
+            || self.unpurged_bytes >= self.purge_bytes();
+        if is_due && !self.is_purging {
+            (self.compactions, self.unpurged_bytes, self.is_purging) = (compactions, 0, true);
             parts.out.work.push(Work::Purge);
         }
     }
 
     pub(super) fn logged<R>(&mut self, parts: &mut Parts<'_, R>, bytes: u64) {
+        self.unpurged_bytes += bytes;
         if self.room.logged(bytes) {
             self.measure(parts);
         }
@@ -68,6 +78,13 @@ impl Space {
     pub(super) fn purged(&mut self, regions: &mut Regions, blocking: &[(GroupId, u32)]) {
         self.is_purging = false;
         regions.free_log(blocking);
+    }
+
+    fn purge_bytes(&self) -> u64 {
+        match self.room.disk() {
+            (0, _) => PURGE_BYTES,
+            (disk_bytes, _) => PURGE_BYTES.min(disk_bytes / PURGE_PART),
+        }
     }
 
     fn measure<R>(&mut self, parts: &mut Parts<'_, R>) {
