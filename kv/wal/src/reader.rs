@@ -113,6 +113,17 @@ impl<E> WalReader<E> {
         entries.chain(group.keys().iter().map(|kv| kv.seq)).min()
     }
 
+    /// Returns the highest index that a group has in the older half of the segments. Compacting
+    /// through it unblocks a purge, and keeps the recent entries.
+    #[must_use]
+    pub fn last_old_index(&self, group: GroupId) -> Option<u64> {
+        let state = self.store.state.read();
+        let (first, last) = (state.first_seq, *state.segments.last_key_value()?.0);
+        let entries = state.index.group(group)?.entries();
+        let old = entries.filter(|(_, _, slot)| slot.seq < first.midpoint(last + 1).max(first + 1));
+        old.map(|(index, _, _)| index).max()
+    }
+
     /// Counters and sizes.
     #[must_use]
     pub fn metrics(&self) -> Metrics {

@@ -10,11 +10,13 @@
 use mark::mark;
 use proto::peer::RegionId;
 use raft::{EntryId, Index};
-use wal::GroupId;
+use wal::{GroupId, WalReader};
 
 use super::Store;
+use crate::entry::LogEntry;
 use crate::format;
 use crate::machine::StateMachine;
+use crate::peer::Peer;
 use crate::task::Task;
 
 impl<M: StateMachine> Store<M> {
@@ -43,11 +45,29 @@ impl<M: StateMachine> Store<M> {
     /// Truncates the logs of groups that block a purge of the wal, up to their applied index. Entries of
     /// other groups are moved by the purge.
     pub fn free_log(&mut self, blocking: &[(GroupId, u32)]) {
+        self.unblock(blocking, |peer, _| peer.is_blocking = true);
+    }
+
+    /// Like [`Store::free_log`], but keeps the entries in the newer half of the wal. A store that is away for a moment then
+    /// needs no snapshots.
+    pub fn free_old_log(&mut self, blocking: &[(GroupId, u32)]) {
+        self.unblock(blocking, |peer, reader| {
+            let old = reader.last_old_index(format::group(peer.region.id));
+            peer.compact = peer.compact.max(old.map(Index));
+        });
+    }
+
+    /// Lets `choose` decide how far each of these logs is truncated, and plans that.
+    fn unblock(
+        &mut self,
+        blocking: &[(GroupId, u32)],
+        choose: impl Fn(&mut Peer<M::Local>, &WalReader<LogEntry>),
+    ) {
         let regions: Vec<RegionId> = blocking.iter().map(|(group, _)| RegionId(group.0)).collect();
         for region in &regions {
             if let Some(peer) = self.peers.get_mut(region) {
                 mark!("a region's log holds up the wal");
-                peer.is_blocking = true;
+                choose(peer, &self.reader);
             }
         }
         self.plan_compaction(regions);

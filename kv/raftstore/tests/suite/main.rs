@@ -5,6 +5,7 @@
 mod merges;
 mod new_regions;
 mod proposals;
+mod purges;
 mod restarts;
 mod script;
 mod task_order;

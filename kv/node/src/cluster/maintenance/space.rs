@@ -77,7 +77,10 @@ impl Space {
 
     pub(super) fn purged(&mut self, regions: &mut Regions, blocking: &[(GroupId, u32)]) {
         self.is_purging = false;
-        regions.free_log(blocking);
+        match self.room.shortage() {
+            Some(_) => regions.free_log(blocking),
+            None => regions.free_old_log(blocking),
+        }
     }
 
     fn purge_bytes(&self) -> u64 {
