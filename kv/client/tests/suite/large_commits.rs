@@ -6,7 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use proto::txn::{Mutation, Op};
 use tinykv_client::{Error, LargeCommit, Result, Transactions, TxnOptions};
-use tokio::time::{Instant, timeout};
+use tokio::time::{Instant, sleep_until, timeout};
 
 use crate::support::local_cluster::{Fault, Stores};
 
@@ -102,7 +102,7 @@ async fn a_batch_that_waits_for_a_lock_ends_with_its_commit() {
     commit.give_up().await;
     finish(&mut commit).await;
     let requests = process.requests();
-    tokio::time::sleep(Duration::from_secs(2)).await;
+    sleep_until(Instant::now() + Duration::from_secs(2)).await;
     assert_eq!(process.requests(), requests, "it no longer asks for the lock");
     holder.rollback().await.unwrap();
     assert_eq!(written(&stores).await, 0);
