@@ -13,11 +13,6 @@ use crate::ready::{Notice, RoomReport, Work};
 /// Maximum number of ticks between two purges of the log.
 const PURGE_TICKS: u64 = 200;
 
-/// Bytes of the log after which it is purged earlier, and the part of a small disk: about a segment. Many regions with short
-/// logs truncate none of them until a purge asks for that.
-const PURGE_BYTES: u64 = 64 << 20;
-const PURGE_PART: u64 = 32;
-
 /// The disk of a store.
 #[derive(Debug)]
 pub(super) struct Space {
@@ -83,10 +78,12 @@ impl Space {
         }
     }
 
+    /// Returns the bytes of the log after which it is purged early: one segment. Many regions with short logs truncate none of
+    /// them until a purge asks for that.
     fn purge_bytes(&self) -> u64 {
         match self.room.disk() {
-            (0, _) => PURGE_BYTES,
-            (disk_bytes, _) => PURGE_BYTES.min(disk_bytes / PURGE_PART),
+            (0, _) => wal::Options::default().segment_bytes,
+            (disk_bytes, _) => wal::Options::default().for_disk(disk_bytes).segment_bytes,
         }
     }
 
