@@ -1,6 +1,7 @@
 //! Tests of the queues of blocked clients.
 
 use rand::prelude::*;
+use testkit::wait_until;
 
 use super::*;
 use crate::doors::hub::relay::outbox::Outbox;
@@ -76,7 +77,7 @@ impl Stores {
     /// Delivers messages until none is left. Returns the receiver of each.
     fn settle(&self) -> Vec<u64> {
         let mut receivers = Vec::new();
-        loop {
+        for _ in 0..10 {
             let before = receivers.len();
             for (from, (_, outbox)) in (1..).zip(&self.0) {
                 for (to, message) in outbox.take() {
@@ -93,6 +94,7 @@ impl Stores {
                 return receivers;
             }
         }
+        panic!("the stores keep answering each other: {receivers:?}");
     }
 
     async fn repeat(&self) -> Vec<u64> {
@@ -152,7 +154,7 @@ async fn every_write_wakes_the_oldest_client_and_only_the_others_defer() {
             places.sort_by_key(|(_, place)| place.ticket);
             Vec::from_iter(places.iter_mut().map(turn))
         };
-        while defers().iter().any(Option::is_some) {}
+        wait_until("earlier batons have gone round", || defers().iter().all(Option::is_none));
         stores.at(rng.random_range(1..=4)).wake(&queue[0], || None);
         stores.settle();
         let found = defers();
