@@ -149,8 +149,12 @@ impl Group {
     }
 
     pub(crate) fn key(&self, key: &[u8]) -> Option<&[u8]> {
+        self.key_value(key).map(KeyValue::value)
+    }
+
+    pub(crate) fn key_value(&self, key: &[u8]) -> Option<&KeyValue> {
         let at = self.keys.binary_search_by(|kv| kv.key().cmp(key)).ok()?;
-        Some(self.keys[at].value())
+        Some(&self.keys[at])
     }
 
     /// Each entry's index, term and slot.

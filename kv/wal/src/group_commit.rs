@@ -188,15 +188,18 @@ impl<E: WalEntry> SharedWal<E> {
         if lsn <= synced { Ok(synced) } else { self.owner.shared.appender.lock().sync_to(lsn) }
     }
 
-    /// Frees old segments as [`crate::Wal::purge`] does. Writers get their turn in between.
+    /// Frees old segments as [`crate::Wal::purge`] does. Writers do not wait while it reads or removes them.
     ///
     /// # Errors
     /// As [`SharedWal::write`].
     pub fn purge(&self) -> Result<PurgeReport> {
         let appender = &self.owner.shared.appender;
         let mut purge = appender.lock().begin_purge();
-        while appender.lock().go_on_with(&mut purge)? {}
-        Ok(purge.report)
+        while let Some(block) = purge.read_block()? {
+            appender.lock().rewrite(&mut purge, block)?;
+        }
+        let freed = appender.lock().free_segments()?;
+        purge.finish(freed)
     }
 
     /// Returns an owned reader.

@@ -55,7 +55,7 @@ pub struct Options {
     /// `purge` rewrites old entries only while the log is larger than this.
     pub purge_bytes: u64,
     /// A group with at most this many live bytes in old segments is rewritten by `purge`; one
-    /// with more is reported as blocking it. So are all, if the small ones together exceed
+    /// with more is reported as blocking it. So are all, if the entries of the small ones together exceed
     /// `rewrite_bytes_max`.
     pub straggler_bytes_max: u64,
     /// Maximum bytes that one `purge` rewrites.

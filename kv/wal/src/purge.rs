@@ -12,6 +12,7 @@
 
 use std::collections::BTreeMap;
 
+use crate::group::{Group, KeyValue};
 use crate::id::GroupId;
 use crate::options::Options;
 use crate::store::State;
@@ -48,23 +49,34 @@ pub(crate) fn plan(state: &State, current: u32, options: &Options, credit: u64) 
         // The segments to free hold no live data: no need to scan the groups.
         return PurgePlan { limit: wanted, ..PurgePlan::default() };
     }
-    let mut plan = plan_rewrite(state, (wanted, total), options, credit);
-    if let Some(all) = crowd(state, wanted, options) {
-        plan.blocked_by = all;
+    let rewriting = || plan_rewrite(state, (wanted, total), options, credit);
+    match crowd(state, wanted, options) {
+        None => rewriting(),
+        Some(blocked_by) if is_forced(total, options) => PurgePlan { blocked_by, ..rewriting() },
+        Some(blocked_by) => PurgePlan { blocked_by, ..PurgePlan::default() },
     }
-    plan
+}
+
+/// Whether a log of `total` bytes has reached the bound that no group may break.
+fn is_forced(total: u64, options: &Options) -> bool {
+    total > 2 * options.purge_bytes
 }
 
 /// Returns all groups with data below `limit`, each with its oldest segment, if the stragglers among them hold more
-/// together than one purge rewrites.
+/// entries together than one purge rewrites. Keys do not count, since compaction leaves them.
 fn crowd(state: &State, limit: u32, options: &Options) -> Option<Vec<(GroupId, u32)>> {
     let live = state.segments.range(..limit).map(|(seq, _)| state.index.usage().of(*seq));
     if live.sum::<u64>() <= options.rewrite_bytes_max {
         return None;
     }
+    let old_key_bytes = |id: GroupId| -> u64 {
+        let keys = state.index.group(id).map(Group::keys).unwrap_or_default();
+        keys.iter().filter(|kv| kv.seq < limit).map(KeyValue::bytes).sum()
+    };
     let held = held_below(state, limit);
-    let stragglers = held.values().map(|it| it.0).filter(|it| *it <= options.straggler_bytes_max);
-    let is_crowded = stragglers.sum::<u64>() > options.rewrite_bytes_max;
+    let stragglers = held.iter().filter(|(_, (bytes, _))| *bytes <= options.straggler_bytes_max);
+    let entry_bytes: u64 = stragglers.map(|(id, (bytes, _))| bytes - old_key_bytes(*id)).sum();
+    let is_crowded = entry_bytes > options.rewrite_bytes_max;
     is_crowded.then(|| held.into_iter().map(|(id, (_, oldest))| (id, oldest)).collect())
 }
 
@@ -74,7 +86,7 @@ fn crowd(state: &State, limit: u32, options: &Options) -> Option<Vec<(GroupId, u
 /// whether or not anything is rewritten, and the purge stops at the oldest segment that one of them
 /// needs.
 ///
-/// A log above twice `purge_bytes` is purged regardless of them, with `rewrite_bytes_max` as its
+/// A log that `is_forced` is purged regardless of them, with `rewrite_bytes_max` as its
 /// budget instead of `credit`. `affordable_limit` gives the final limit; `rewrite` lists the groups
 /// with data below it, in descending order.
 fn plan_rewrite(
@@ -85,8 +97,7 @@ fn plan_rewrite(
 ) -> PurgePlan {
     // stage 1d
     let held = held_below(state, wanted);
-    // Twice the wanted size is the bound that no group may break.
-    let forced = total > 2 * options.purge_bytes;
+    let forced = is_forced(total, options);
     let blocks = |(bytes, _): &(u64, u32)| *bytes > options.straggler_bytes_max;
     let blocked_by: Vec<(GroupId, u32)> =
         held.iter().filter(|(_, held)| blocks(held)).map(|(id, held)| (*id, held.1)).collect();

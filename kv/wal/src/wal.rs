@@ -111,8 +111,10 @@ impl<E: WalEntry> Wal<E> {
     /// As [`Wal::write`].
     pub fn purge(&mut self) -> Result<PurgeReport> {
         let mut purge = self.appender.begin_purge();
-        while self.appender.go_on_with(&mut purge)? {}
-        Ok(purge.report)
+        while let Some(block) = purge.read_block()? {
+            self.appender.rewrite(&mut purge, block)?;
+        }
+        purge.finish(self.appender.free_segments()?)
     }
 
     /// Returns an owned reader.

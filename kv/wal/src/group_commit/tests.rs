@@ -160,6 +160,36 @@ fn segments_are_handed_over_while_others_write_and_purge() {
 }
 
 #[test]
+fn a_purge_undoes_no_write_that_comes_while_it_reads() {
+    let state = |group, value: &str| {
+        let mut batch = LogBatch::<RawEntry>::new();
+        batch.put(GroupId(group), "state", value);
+        batch
+    };
+    try_orders(move || {
+        let wal = open(&MemFs::new());
+        let write = |batch| wal.write(batch, Durability::Deferred).unwrap();
+        write(append(1, 1, 10));
+        write(state(2, "old"));
+        for index in 1..=24 {
+            let mut batch = append(3, index, 1500);
+            batch.compact_to(GroupId(3), index);
+            write(batch);
+        }
+        assert!(wal.metrics().log_bytes > options().purge_bytes, "{:?}", wal.metrics());
+        let purger = {
+            let wal = wal.clone();
+            thread::spawn(move || wal.purge().unwrap())
+        };
+        write(append(1, 1, 20));
+        write(state(2, "new"));
+        purger.join().unwrap();
+        assert_eq!(wal.fetch(GroupId(1), 1..2, 0).unwrap()[0].data.len(), 20);
+        assert_eq!(wal.get(GroupId(2), b"state").as_deref(), Some(&b"new"[..]));
+    });
+}
+
+#[test]
 fn a_failed_sync_is_told_to_all_who_wait() {
     try_orders(|| {
         let memory = MemFs::new();

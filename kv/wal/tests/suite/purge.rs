@@ -84,6 +84,24 @@ fn the_log_keeps_its_size_however_many_groups_share_it() {
 }
 
 #[test]
+fn entries_of_a_crowd_are_rewritten_only_if_their_owner_does_not_compact() {
+    let options = Options { rewrite_bytes_max: 4 << 10, ..options() };
+    let mut wal = model::open(&MemFs::new(), &options).unwrap().0;
+    for group in 100..140 {
+        append(&mut wal, group, 1, 300);
+    }
+    let (mut from, mut is_reported) = (1, false);
+    while wal.metrics().log_bytes <= 2 * options.purge_bytes {
+        let report = wal.purge().unwrap();
+        assert_eq!(report.rewritten_bytes, 0);
+        is_reported |= report.blocked_by.contains(&(GroupId(100), 1));
+        from = fill(&mut wal, 1, from, 1);
+    }
+    assert!(is_reported);
+    assert!(wal.purge().unwrap().rewritten_bytes > 0);
+}
+
+#[test]
 fn small_groups_are_rewritten_together() {
     let (fs, groups) = (MemFs::new(), (10..210).map(GroupId));
     let mut wal = model::open(&fs, &options()).unwrap().0;
@@ -119,7 +137,9 @@ fn rewriting_takes_only_its_share_of_what_is_written() {
     };
     let mut wal = model::open(&MemFs::new(), &options).unwrap().0;
     for group in 100..140 {
-        append(&mut wal, group, 1, 300);
+        let mut batch = LogBatch::new();
+        batch.put(GroupId(group), "state", vec![1; 300]);
+        wal.write(batch, Durability::Synced).unwrap();
     }
     let (mut written, mut rewritten) = (0, 0);
     for index in 1..=400 {
@@ -139,7 +159,7 @@ fn rewriting_takes_only_its_share_of_what_is_written() {
     assert!(rewritten > 0);
     assert!(wal.metrics().log_bytes <= 3 * options.purge_bytes, "{:?}", wal.metrics());
     for group in 100..140 {
-        assert_eq!(wal.fetch(GroupId(group), 1..2, 0).unwrap().len(), 1);
+        assert_eq!(wal.get(GroupId(group), b"state").as_deref(), Some(&[1; 300][..]));
     }
 }
 
