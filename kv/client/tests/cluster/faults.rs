@@ -52,3 +52,18 @@ pub(crate) fn all_processes_end_with_start() {
     let _again = programs.start("");
     assert_eq!(programs.column("member"), ["scheduler", "1", "2"]);
 }
+
+pub(crate) fn a_region_whose_stores_are_dead_is_not_consistent() {
+    let programs = Programs::new();
+    let running = programs.start(" --nodes 1");
+    let addresses = programs.column("native_address");
+    let check = || {
+        running.attempt_at(addresses[0].as_str().unwrap(), "admin check-consistency --timeout 1s")
+    };
+    wait_until("the scheduler knows the region", || {
+        running.client("admin regions").lines().count() > 1 && check().0 == 0
+    });
+    programs.ok("kill 1");
+    let (code, output) = check();
+    assert!(code == 1 && output.contains("no store that answers leads it"), "{output}");
+}

@@ -119,7 +119,12 @@ impl Running<'_> {
 
     /// Runs `tinykv` as a client of all stores. Returns its exit code, and its stdout followed by its stderr.
     pub(crate) fn attempt(&self, command: &str) -> (i32, String) {
-        let Output { status, stdout, stderr } = self.output(&self.native, command);
+        self.attempt_at(&self.native, command)
+    }
+
+    /// Does that as a client of the server at `address`.
+    pub(crate) fn attempt_at(&self, address: &str, command: &str) -> (i32, String) {
+        let Output { status, stdout, stderr } = self.output(address, command);
         (status.code().unwrap(), String::from_utf8([stdout, stderr].concat()).unwrap())
     }
 

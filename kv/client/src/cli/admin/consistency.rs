@@ -1,12 +1,12 @@
 //! `tinykv admin check-consistency`: has the leaders of regions compare the data of all peers.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;
 
 use anyhow::{anyhow, bail};
 use futures_util::future::join_all;
 use proto::admin::{Consistency, PeerChecksum};
-use proto::scheduler;
+use proto::scheduler::{self, RegionReport};
 use serde_json::{Value, json};
 use tinykv_client::{AdminRequest, AdminResponse, Client};
 use tokio::sync::Semaphore;
@@ -52,7 +52,7 @@ pub(super) fn has_failed(answer: &Value) -> bool {
     rows.iter().any(|row| row["is_consistent"] == false)
 }
 
-/// The regions on all stores that answer.
+/// The regions of a cluster, and the stores that answer.
 #[derive(Default)]
 struct Leaders {
     clients: Vec<Client>,
@@ -62,40 +62,53 @@ struct Leaders {
 
 async fn leaders(global: &Global, wanted: Option<u64>) -> anyhow::Result<Leaders> {
     let Leaders { mut clients, mut regions } = Leaders::default();
-    for address in stores(global).await? {
+    let is_wanted = |region: u64| wanted.is_none_or(|id| id == region);
+    let scheduler = placement::scheduler(global).await?;
+    let mut answering = BTreeSet::new();
+    for (store, address) in stores(global, scheduler.as_ref()).await? {
         // An unreachable store shows up as missing in the comparisons.
         let Ok(client) = Client::connect(&address, global.options()).await else { continue };
         let Ok(AdminResponse::Regions(own)) = client.admin(AdminRequest::Regions).await else {
             continue;
         };
-        for region in own.iter().filter(|region| wanted.is_none_or(|id| id == region.id)) {
+        for region in own.iter().filter(|region| is_wanted(region.id)) {
             let leader = regions.entry(region.id).or_default();
             if region.role == "leader" {
                 *leader = Some(clients.len());
             }
         }
+        answering.insert(store);
         clients.push(client);
+    }
+    if let Some(scheduler) = scheduler {
+        // Only the scheduler knows a region whose stores are all silent.
+        for RegionReport { region, .. } in placement::reports(&scheduler).await? {
+            let is_silent = !region.peers.iter().any(|peer| answering.contains(&peer.store.0));
+            if is_silent && is_wanted(region.id.0) {
+                regions.entry(region.id.0).or_default();
+            }
+        }
     }
     Ok(Leaders { clients, regions })
 }
 
-/// Returns the native addresses of all stores.
-async fn stores(global: &Global) -> anyhow::Result<Vec<String>> {
-    let addresses: Vec<Option<String>> = match placement::scheduler(global).await? {
+/// Returns the ids and native addresses of all stores.
+async fn stores(global: &Global, scheduler: Option<&Client>) -> anyhow::Result<Vec<(u64, String)>> {
+    Ok(match scheduler {
         Some(scheduler) => match scheduler.scheduler(scheduler::Request::Stores).await? {
-            scheduler::Response::Stores(stores) => {
-                stores.into_iter().map(|store| store.addresses.native).collect()
-            }
+            scheduler::Response::Stores(stores) => stores
+                .into_iter()
+                .filter_map(|it| Some((it.store.0, it.addresses.native?)))
+                .collect(),
             _ => bail!("the scheduler answered another request"),
         },
         None => match global.connect().await?.admin(AdminRequest::Stores).await? {
             AdminResponse::Stores(stores) => {
-                stores.into_iter().map(|store| store.native_address).collect()
+                stores.into_iter().filter_map(|it| Some((it.id, it.native_address?))).collect()
             }
             _ => bail!("the store answered another request"),
         },
-    };
-    Ok(addresses.into_iter().flatten().collect())
+    })
 }
 
 /// Starts a comparison and waits for it to finish. Retries on transient errors, such as a merge.

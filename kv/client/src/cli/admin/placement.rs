@@ -308,16 +308,23 @@ pub(super) async fn stores(client: &Client) -> anyhow::Result<Answer> {
 /// All regions of the cluster.
 pub(super) async fn regions(client: &Client) -> anyhow::Result<Answer> {
     let unavailable = health(client).await?.unwrap_or_default().unavailable;
-    let (mut rows, mut start) = (Vec::new(), Bytes::new());
+    let rows = reports(client).await?.iter().map(|it| region_row(it, &unavailable)).collect();
+    Ok((rows, REGION))
+}
+
+/// Returns the last report of each region, in the order of their keys.
+pub(super) async fn reports(client: &Client) -> anyhow::Result<Vec<RegionReport>> {
+    let (mut reports, mut start) = (Vec::new(), Bytes::new());
     loop {
         let request = Request::Regions { start: start.clone(), limit: REGIONS_PAGE };
         let Response::Regions(page) = client.scheduler(request).await? else {
             bail!("the scheduler answered another request");
         };
-        rows.extend(page.regions.iter().map(|it| region_row(it, &unavailable)));
-        match page.regions.last().map(|last| last.region.end.clone()) {
+        let end = page.regions.last().map(|last| last.region.end.clone());
+        reports.extend(page.regions);
+        match end {
             Some(end) if !end.is_empty() && end > start => start = end,
-            _ => return Ok((rows.into(), REGION)),
+            _ => return Ok(reports),
         }
     }
 }
