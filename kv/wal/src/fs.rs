@@ -10,6 +10,7 @@
 //!   the pages clean (Rebello et al., "Can Applications Recover from fsync Failures?", ATC 2020).
 
 mod choose;
+mod cold;
 mod damage;
 mod err;
 mod mem;
@@ -24,6 +25,7 @@ use std::time::Duration;
 use rustix::io::Errno;
 
 pub use choose::{Choose, Enumerate, Seeded};
+pub use cold::ColdFs;
 pub use damage::Damage;
 pub use err::{ErrFs, Failure, Fault, FsOp};
 pub use mem::{CrashPoint, CrashStates, MemFs};
@@ -132,7 +134,8 @@ pub trait File: Debug + Send + Sync + 'static {
     /// Reads at most `buf.len()` bytes at `offset`; 0 at or after the end of the file.
     fn read_at(&self, buf: &mut [u8], offset: u64) -> io::Result<usize>;
 
-    /// Like [`File::read_at`], but fails with `WouldBlock` if the read needs disk I/O.
+    /// Like [`File::read_at`], but fails with `WouldBlock` if the read needs disk I/O. It may start that I/O, so
+    /// that the reads of several such calls overlap.
     fn read_at_nowait(&self, buf: &mut [u8], offset: u64) -> io::Result<usize> {
         self.read_at(buf, offset)
     }

@@ -57,8 +57,8 @@ mod tools;
 mod wal;
 
 pub use fs::{
-    Choose, CrashPoint, CrashStates, Damage, DirLock, DiskRoom, Enumerate, ErrFs, Failure, Fault,
-    File, Fs, FsOp, MemFs, OpenMode, RealFs, Seeded, create_dir_durably, is_exhausted,
+    Choose, ColdFs, CrashPoint, CrashStates, Damage, DirLock, DiskRoom, Enumerate, ErrFs, Failure,
+    Fault, File, Fs, FsOp, MemFs, OpenMode, RealFs, Seeded, create_dir_durably, is_exhausted,
 };
 
 pub use appender::Durability;

@@ -191,13 +191,21 @@ impl File for RealFile {
     }
 }
 
-/// Reads from the page cache. Fails with `WouldBlock` on a miss, or `Unsupported` if the system cannot tell.
+/// Reads from the page cache, and starts to load what is missing there. Fails with `WouldBlock` on a miss, or
+/// `Unsupported` if the system cannot tell.
 #[cfg(target_os = "linux")]
 fn read_cached(file: &fs::File, buf: &mut [u8], offset: u64) -> io::Result<usize> {
+    use rustix::fs::{Advice, fadvise};
     use rustix::io::{Errno, ReadWriteFlags, preadv2};
 
+    let len = std::num::NonZeroU64::new(buf.len() as u64);
     let mut buffers = [io::IoSliceMut::new(buf)];
     match preadv2(file, &mut buffers, offset, ReadWriteFlags::NOWAIT) {
+        Err(Errno::AGAIN) => {
+            // Only some versions of Linux start the read themselves. If the hint fails, the blocking read is slower.
+            let _ = fadvise(file, offset, len, Advice::WillNeed);
+            Err(io::ErrorKind::WouldBlock.into())
+        }
         Ok(count) => Ok(count),
         Err(Errno::OPNOTSUPP | Errno::NOSYS) => Err(io::ErrorKind::Unsupported.into()),
         Err(error) => Err(error.into()),
