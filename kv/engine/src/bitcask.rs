@@ -23,6 +23,7 @@ mod hint;
 mod load;
 mod location;
 mod log;
+mod look_ahead;
 mod manifest;
 mod merge;
 mod options;
@@ -68,6 +69,7 @@ use background::{Signal, Threads};
 use cache::Cache;
 use frame::{Draft, RECORD_HEAD, Record};
 use location::Location;
+use look_ahead::LookAhead;
 use merge::Merge;
 use read_ahead::ReadAhead;
 use recover::recover;
@@ -530,13 +532,20 @@ impl View for BitcaskView {
     ///
     /// `self.cursor` yields keys with their locations; read each value with `Shared::read`. The
     /// cursor's location may be stale after a merge, so a repeated lookup must ask `Index::get_at`.
-    /// A failed read is an `Err` item.
+    /// A failed read is an `Err` item. A `LookAhead` is optional: it only makes scans from the disk faster.
     fn iter(&self, cf: Cf, range: Range, direction: Direction) -> Pairs<'_> {
         // stage 1b
-        let mut cursor = self.cursor(cf, range, direction);
+        let (mut cursor, mut look_ahead) =
+            (self.cursor(cf, range, direction), LookAhead::default());
         Box::new(std::iter::from_fn(move || {
             let (key, found) = cursor
                 .next(|key, seq, location| (Bytes::copy_from_slice(key), (seq, *location)))?;
+            if look_ahead.step() {
+                match self.shared.read_nowait(&key, Some(found)) {
+                    Ok(Lookup::Ready(Some(value))) => return Some(Ok((key, value))),
+                    _ => look_ahead.before_wait(&self.shared, &cursor),
+                }
+            }
             let mut first = Some(found);
             let value = {
                 let first = std::cell::Cell::new(first.take());
@@ -605,31 +614,47 @@ impl View for BitcaskView {
         true
     }
 
+    fn starts_reads(&self) -> bool {
+        true
+    }
+
     fn walk(&self, walk: Walk, visitor: &mut Visitor<'_>) -> Result<bool> {
         let Walk { cf, range, direction, may_block, needs_prefixes_only } = walk;
         let (mut cursor, mut ahead) =
             (self.cursor(cf, range, direction), ReadAhead::new(may_block));
-        let mut is_whole = true;
-        let mut visit = |key: &[u8], seq, location: &Location| -> Result<bool> {
-            if visitor.skips(key) {
+        let mut look_ahead = LookAhead::default();
+        loop {
+            // Returns whether the walk goes on, or else the key if it needs the disk.
+            let visit = |key: &[u8], seq, location: &Location| {
+                if visitor.skips(key) {
+                    return Ok(true);
+                }
+                if let Some(prefix) = location.prefix.filter(|_| needs_prefixes_only) {
+                    return Ok(visitor.visit(key, &prefix));
+                }
+                if let Some(value) = ahead.value(&self.shared.segments, key, seq, *location) {
+                    return Ok(visitor.visit(key, value));
+                }
+                match self.shared.read_nowait(key, Some((seq, *location))) {
+                    Ok(Lookup::Ready(Some(value))) => Ok(visitor.visit(key, &value)),
+                    _ => Err(key.to_vec()),
+                }
+            };
+            look_ahead.step();
+            let goes_on = match cursor.next(visit) {
+                None => false,
+                Some(Ok(goes_on)) => goes_on,
+                Some(Err(_)) if !may_block => return Ok(false),
+                Some(Err(key)) => {
+                    look_ahead.before_wait(&self.shared, &cursor);
+                    let value = self.get(cf, &key)?.expect("a version that a view needs stays");
+                    visitor.visit(&key, &value)
+                }
+            };
+            if !goes_on {
                 return Ok(true);
             }
-            if let Some(prefix) = location.prefix.filter(|_| needs_prefixes_only) {
-                return Ok(visitor.visit(key, &prefix));
-            }
-            if let Some(value) = ahead.value(&self.shared.segments, key, seq, *location) {
-                return Ok(visitor.visit(key, value));
-            }
-            let value = match self.shared.read_nowait(key, Some((seq, *location))) {
-                Ok(Lookup::Ready(value)) => value,
-                _ if may_block => self.get(cf, key)?,
-                _ => None,
-            };
-            is_whole = value.is_some();
-            Ok(value.is_some_and(|value| visitor.visit(key, &value)))
-        };
-        while cursor.next(&mut visit).transpose()? == Some(true) {}
-        Ok(is_whole)
+        }
     }
 }
 

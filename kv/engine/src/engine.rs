@@ -248,6 +248,12 @@ pub trait View: Debug + Send + Sync + 'static {
         false
     }
 
+    /// Whether a read that refuses to wait for the disk starts to load its data. The reads of many keys then overlap if
+    /// each is tried that way first.
+    fn starts_reads(&self) -> bool {
+        false
+    }
+
     /// Lends the pairs of a range to a visitor in order, which is cheaper than [`View::iter`] for many pairs. Returns
     /// `false` if it ended early because the walk may not block.
     ///

@@ -10,7 +10,7 @@ use crate::Direction;
 
 /// Walks over the live keys of a range. It holds the pages that it walks on, which is right for
 /// as long as the view of its sequence number is registered: see the module [`index`](super).
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct Cursor<V, K = Bytes> {
     root: Arc<Root<V>>,
     chunk: usize,

@@ -9,7 +9,7 @@ use super::recent::{RECENT_MAX, Spot};
 const RECENT: u8 = LEAF_KEYS_MAX as u8;
 
 /// A leaf as a view sees it.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Rows<V> {
     leaf: Arc<Leaf<V>>,
     seq: u64,

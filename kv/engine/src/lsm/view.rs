@@ -66,6 +66,10 @@ impl View for LsmView {
         walk(scan, |scan| scan.next(|_| ()).map(|next| next.map(|(key, ())| key)))
     }
 
+    fn starts_reads(&self) -> bool {
+        true
+    }
+
     fn walk(&self, walk: Walk, visitor: &mut Visitor<'_>) -> Result<bool> {
         let may_block = walk.may_block;
         let walked = self.scan(walk).and_then(|scan| scan.walk(visitor));

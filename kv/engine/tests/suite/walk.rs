@@ -8,7 +8,7 @@ use tinykv_engine::{
     Batch, Cf, Direction, Durability, Engine, Memory, Next, NoWait, Prefix, Range, View, Visitor,
     Walk, bitcask, lsm,
 };
-use wal::{ErrFs, Failure, Fault, FsOp, MemFs};
+use wal::{ColdFs, ErrFs, Failure, Fault, FsOp, MemFs};
 
 fn engines() -> [Box<dyn Engine>; 3] {
     let (fs, path) = (|| Arc::new(MemFs::new()), Path::new("data"));
@@ -136,4 +136,41 @@ fn lsm_gives_up_among_tombstones_until_a_scan_has_noted_them() {
     assert_eq!(without_waiting(&*engine, Direction::Forward), [None, None]);
     let all = Some(walked(&*engine.view().unwrap(), Direction::Forward, Next::Pair));
     assert_eq!(without_waiting(&*engine, Direction::Forward), [all.clone(), all]);
+}
+
+#[test]
+fn bitcask_overlaps_the_reads_of_scattered_records() {
+    let fs = ColdFs::new(Arc::new(MemFs::new()), usize::MAX);
+    let options = bitcask::Options { cache_bytes: 0, background: false, ..Default::default() };
+    let engine = bitcask::open(Arc::new(fs.clone()), Path::new("data"), options).unwrap();
+    for number in (0..1000).map(|at| at * 37 % 1000) {
+        let mut batch = Batch::new();
+        batch.put(Cf::Write, format!("{number:03}"), format!("{number:03}").repeat(100));
+        engine.write(batch, Durability::Never).unwrap();
+    }
+    let view = engine.view().unwrap();
+    let iterate = |direction, count| -> Vec<Bytes> {
+        view.iter(Cf::Write, Range::all(), direction).take(count).map(|it| it.unwrap().1).collect()
+    };
+    let walk = |direction, count| {
+        let mut values = Vec::new();
+        let mut visit = |_: &[u8], value: &[u8]| {
+            values.push(Bytes::copy_from_slice(value));
+            if values.len() < count { Next::Pair } else { Next::Stop }
+        };
+        let walk = Walk::new(Cf::Write, Range::all(), direction);
+        assert!(view.walk(walk, &mut Visitor::new(&mut visit)).unwrap());
+        values
+    };
+    for scan in [&iterate as &dyn Fn(Direction, usize) -> Vec<Bytes>, &walk] {
+        for direction in [Direction::Forward, Direction::Backward] {
+            for (count, waits_max, reads_max) in [(1, 1, 1), (10, 3, 40), (1000, 20, 1000)] {
+                fs.evict();
+                let expected = direction.walk(0..1000).map(|it| format!("{it:03}").repeat(100));
+                assert_eq!(scan(direction, count), Vec::from_iter(expected.take(count)));
+                let (waits, reads) = (fs.waits(), fs.disk_reads());
+                assert!(waits <= waits_max && reads <= reads_max, "{count}: {waits}, {reads}");
+            }
+        }
+    }
 }

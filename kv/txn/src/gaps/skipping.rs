@@ -72,6 +72,10 @@ impl View for Skipping {
         self.view.has_keys_in_memory()
     }
 
+    fn starts_reads(&self) -> bool {
+        self.view.starts_reads()
+    }
+
     fn walk(&self, walk: Walk, visitor: &mut Visitor<'_>) -> Result<bool> {
         for range in self.parts(walk.cf, walk.range, walk.direction) {
             let mut part = Walk::new(walk.cf, range, walk.direction);
