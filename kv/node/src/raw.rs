@@ -5,6 +5,7 @@
 //!
 //! - [`command`]: what can be asked, as data; [`codec`]: the same as bytes, of [`fields`].
 //! - [`read`], [`scan`], [`walk`]: reading. [`write`](mod@write), [`edit`]: writing, through an [`overlay`].
+//!   [`read_ahead`]: loading the keys of many commands at once.
 //! - [`hold`]: atomic chunks whose keys are in several regions. [`watch`]: keys that must not be written meanwhile.
 //! - [`typed`]: the commands on the collections of Redis. [`elements`]: removing what a collection leaves behind.
 //!   [`draft`]: commands that run away from their keys, and commit if these are unchanged.
@@ -26,6 +27,7 @@ pub(crate) mod machine;
 pub(crate) mod measure;
 pub(crate) mod overlay;
 pub(crate) mod read;
+pub(crate) mod read_ahead;
 mod receipts;
 pub(crate) mod scan;
 pub(crate) mod span;

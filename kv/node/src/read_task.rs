@@ -13,7 +13,7 @@ mod reduced;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use engine::{Cf, Engine, Range, View};
+use engine::{Cf, Engine, NoWait, Range, View};
 use proto::outcome::{Failure, Outcome, RequestError, Response, Time};
 use proto::peer::RegionId;
 use proto::store::response_bytes;
@@ -26,6 +26,7 @@ use crate::raw::command::{Chunk, Command, Read};
 use crate::raw::draft::RegionView;
 use crate::raw::error::{Error, engine_failure};
 use crate::raw::read::{self, ANSWER_BYTES_MAX};
+use crate::raw::read_ahead;
 use crate::raw::scan::{Scan, scan};
 use crate::raw::span::names_all_keys;
 use crate::raw::typed;
@@ -231,12 +232,6 @@ impl<R> ReadTask<R> {
 
     /// Whether it reads only keys that it names, and no range or whole collection.
     pub fn is_short(&self) -> bool {
-        let is_short = |command: &Command| match command.txn_read() {
-            Some(read) => matches!(read.target(), Target::Keys(_)),
-            None => {
-                names_all_keys(command) || command.typed().is_some() && typed::is_short(command)
-            }
-        };
         match &self.op {
             ReadOp::Commands(task) => task.chunk.commands.iter().all(is_short),
             op => matches!(op, ReadOp::Look(_)),
@@ -324,15 +319,27 @@ fn has_read(outcome: &Outcome) -> bool {
     matches!(outcome.as_deref(), Ok([Response::Txn(it)]) if !matches!(**it, TxnResponse::Failed(_)))
 }
 
+/// Whether a command reads only keys that it names, and no range or whole collection.
+fn is_short(command: &Command) -> bool {
+    match command.txn_read() {
+        Some(read) => matches!(read.target(), Target::Keys(_)),
+        None => names_all_keys(command) || command.typed().is_some() && typed::is_short(command),
+    }
+}
+
+fn run_on(view: &(dyn View + 'static), command: &Command, time: Time) -> Result<Response, Error> {
+    match command {
+        Command::Read(read) => read::run(view, read, time),
+        Command::Write(_) => typed::read(view, command, time),
+    }
+}
+
 impl Source {
     fn run(&self, command: &Command, now: Time) -> Result<Response, Error> {
         match (self, command) {
             (Source::Engine(engine), Command::Read(read)) => read::run(&**engine, read, now),
             (Source::Engine(engine), _) => typed::read(&*engine.view()?, command, now),
-            (Source::View(TimedView { view, time }), Command::Read(read)) => {
-                read::run(&**view, read, *time)
-            }
-            (Source::View(TimedView { view, time }), _) => typed::read(&**view, command, *time),
+            (Source::View(TimedView { view, time }), _) => run_on(&**view, command, *time),
         }
     }
 
@@ -353,6 +360,9 @@ impl Source {
 
 impl CommandsTask {
     fn run<R>(self, to: ReadTo<R>, now: Time) -> ReadDone<R> {
+        if let Some(responses) = self.answer_or_load() {
+            return to.done(Ok(responses));
+        }
         let CommandsTask { chunk, source, deadline, .. } = self;
         let run = |read: &Command| match (source.run(read, now), deadline) {
             (Err(Error::Engine(error)), Some(deadline)) if error.is_unreadable() => {
@@ -364,6 +374,27 @@ impl CommandsTask {
             Ok(responses) => to.done(Ok(responses)),
             Err((deadline, error)) => {
                 to.unreadable(UnreadableRead::Commands(chunk), deadline, error)
+            }
+        }
+    }
+
+    /// Answers reads of several keys if all are in memory. Otherwise it loads them together, and returns `None`.
+    fn answer_or_load(&self) -> Option<Vec<Response>> {
+        let (Source::View(TimedView { view, time }), chunk) = (&self.source, &self.chunk) else {
+            return None;
+        };
+        if !read_ahead::may_help(&**view, chunk) {
+            return None;
+        }
+        // A long read would be repeated.
+        let tried = chunk.commands.iter().all(is_short).then(|| {
+            NoWait::run(view, |view| answers(chunk, |command| run_on(view, command, *time)))
+        });
+        match tried.flatten() {
+            Some(answered) => answered.ok(),
+            None => {
+                read_ahead::load(view, chunk);
+                None
             }
         }
     }

@@ -28,6 +28,7 @@ use crate::pins::Pins;
 use crate::raw::command::{Chunk, Command};
 use crate::raw::error::{Error, engine_failure};
 use crate::raw::format::{VALUE_BYTES_MAX, VERSION, encode_range};
+use crate::raw::read_ahead::ReadAhead;
 use crate::raw::sweep::{expiring, sweep};
 use crate::raw::write::Writer;
 use crate::read_task::{
@@ -55,6 +56,7 @@ pub struct Solo<R> {
     /// Number of chunks at the front of `queue` that are executed one by one.
     alone: usize,
     series: SeriesFinder,
+    read_ahead: ReadAhead,
     /// Batch in flight to the engine.
     writing: Option<Writing<R>>,
     /// Number of the last engine write.
@@ -101,6 +103,7 @@ impl<R> Solo<R> {
             queue: VecDeque::new(),
             alone: 0,
             series: SeriesFinder::default(),
+            read_ahead: ReadAhead::default(),
             writing: None,
             number: 0,
             sweep_is_due: false,
@@ -186,12 +189,23 @@ impl<R> Solo<R> {
     pub(crate) fn ready(&mut self) -> Ready<R> {
         if self.writing.is_none() {
             match self.queue.is_empty() {
-                false if self.make_room() => self.begin_watched_group(),
+                false if self.make_room() => {
+                    self.read_ahead();
+                    self.begin_watched_group();
+                }
                 true if self.sweep_is_due => self.begin_sweep(),
                 _ => {}
             }
         }
         std::mem::take(&mut self.out)
+    }
+
+    /// Loads what the next group will read.
+    fn read_ahead(&mut self) {
+        let count = if self.alone == 0 { GROUP_CHUNKS_MAX } else { 1 };
+        let chunks = self.queue.iter().take(count).map(|(chunk, _)| &**chunk);
+        let bytes = chunks.clone().map(Chunk::bytes).sum();
+        self.read_ahead.prepare((&*self.engine, self.may_expire), bytes, chunks);
     }
 
     /// Executes queued chunks in order as one group, and hands its batch to `begin_write`.

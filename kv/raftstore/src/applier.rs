@@ -168,6 +168,7 @@ impl<M: StateMachine> Applier<M> {
             self.machine.reset(self.engine.as_ref())?;
             self.group.resets_machine = false;
         }
+        self.read_ahead();
         self.run_shards()?;
         // Most tasks have a put, an applied index and a result.
         self.group.batch.reserve(2 * self.queue.len());

@@ -75,6 +75,16 @@ pub trait StateMachine: Debug + Send + 'static {
         commands: Vec<Timed<Self::Local>>,
     ) -> engine::Result<Executed<Self::Response, Self::Local>>;
 
+    /// Announces commands that are about to be executed, of any regions and with about `bytes` in all. The machine may
+    /// load what they will read, so that it does not wait for the disk once for each. They are decoded on demand.
+    fn read_ahead(
+        &mut self,
+        _engine: &dyn Engine,
+        _bytes: usize,
+        _commands: impl Iterator<Item = Bytes> + Clone,
+    ) {
+    }
+
     /// Whether the writes of a key are reported in [`Applied::key_hashes`](crate::Applied::key_hashes).
     fn reports(_key: &[u8]) -> bool {
         true

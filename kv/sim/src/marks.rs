@@ -204,6 +204,7 @@ pub const PRODUCT: &[&str] = &[
     "the applier finds the disk full",
     "the disk lacks room",
     "the holds of a lost store are ended",
+    "the reads of several keys overlap",
     "there is room on the disk again",
     "writes are tried one by one on a full disk",
     // wal

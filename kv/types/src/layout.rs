@@ -169,6 +169,12 @@ pub fn generation(value: &[u8]) -> Option<u64> {
     Header::decode(value).map(|header| header.generation)
 }
 
+/// Whether a raw value that begins with these bytes may be a header.
+#[must_use]
+pub fn may_be_header(beginning: &[u8]) -> bool {
+    beginning.iter().zip(SIGNATURE).all(|(byte, expected)| byte == expected)
+}
+
 /// Returns what `TYPE` says of a raw value.
 #[must_use]
 pub fn type_name(value: &[u8]) -> &'static str {

@@ -8,6 +8,7 @@ use proto::txn::Timestamp;
 
 use crate::raw::command::{Chunk, Command, Write};
 use crate::raw::read::too_old;
+use crate::raw::read_ahead;
 
 /// Result of a step that was executed and not applied.
 #[derive(Debug)]
@@ -36,6 +37,7 @@ impl TrialTask {
     }
 
     pub(crate) fn run(&self) -> Option<Tried> {
+        read_ahead::load(&self.view, &self.chunk);
         try_step(&*self.view, &self.chunk)
     }
 }

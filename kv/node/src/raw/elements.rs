@@ -76,7 +76,7 @@ impl Writer<'_> {
     /// Returns the generation of the collection under a key, expired or not. A value that cannot be read may still be
     /// replaced.
     fn generation(&self, cf: Cf, key: &[u8]) -> Result<Option<u64>> {
-        match key_of(key).and_then(|key| self.stored(cf, &key)) {
+        match key_of(key).and_then(|key| self.stored_header(cf, &key)) {
             Ok(value) => Ok(value.and_then(|it| generation(&it.data))),
             Err(Error::Engine(error)) if !error.is_unreadable() => Err(error.into()),
             Err(_) => Ok(None),

@@ -161,6 +161,18 @@ pub(crate) fn into_value(mut value: Bytes) -> engine::Result<Value> {
     Ok(Value { data: value, expiry })
 }
 
+/// Splits the beginning of an engine's value into the expiry and the beginning of the user's value. Returns `None` if
+/// that takes more of it.
+pub(crate) fn split_beginning(beginning: &[u8]) -> Option<(Option<Time>, &[u8])> {
+    match beginning.split_first()? {
+        (0, data) => Some((None, data)),
+        (&EXPIRES, rest) => {
+            rest.split_first_chunk().map(|(ms, data)| (Some(Time(u64::from_be_bytes(*ms))), data))
+        }
+        _ => None,
+    }
+}
+
 /// Returns the error for a stored value that the raw API did not write.
 fn not_raw(reason: &str) -> engine::Error {
     engine::Error::Invalid(format!("a stored value is not of the raw API: {reason}"))

@@ -17,7 +17,7 @@ use proto::txn::Timestamp;
 use raftstore::{Executed, StateMachine, Timed};
 use types::layout::generation;
 
-use super::codec::{Logged, decode};
+use super::codec::{Logged, decode, decode_chunk};
 use super::command::{Chunk, Command};
 use super::error::Error;
 use super::format::{
@@ -26,6 +26,7 @@ use super::format::{
 };
 use super::hold::steps::count_held;
 use super::read::Source;
+use super::read_ahead::ReadAhead;
 use super::receipts::Receipts;
 use super::span::key_outside;
 use super::sweep::{expiring, is_stale};
@@ -40,6 +41,7 @@ pub struct RawMachine {
     /// Number of held keys, or a few more: see [`super::hold`].
     held: usize,
     receipts: Receipts,
+    read_ahead: ReadAhead,
 }
 
 impl RawMachine {
@@ -110,6 +112,19 @@ impl StateMachine for RawMachine {
         (self.may_expire, self.held) = (writer.may_expire, writer.held);
         let horizon = writer.safe_point.0;
         Ok(Executed { batch: writer.overlay.batch, responses, rest, horizon })
+    }
+
+    fn read_ahead(
+        &mut self,
+        engine: &dyn Engine,
+        bytes: usize,
+        commands: impl Iterator<Item = Bytes> + Clone,
+    ) {
+        let chunks = commands.filter_map(|mut command| {
+            Ticket::detach(&mut command);
+            decode_chunk(&command)
+        });
+        self.read_ahead.prepare((engine, self.may_expire), bytes, chunks);
     }
 
     /// Only raw keys are looked at. The keys of a large transaction would displace them.

@@ -7,10 +7,13 @@ use engine::{Cf, Direction, Engine, Lookup, NoWait, Peek, Range, View};
 use proto::keys::lookup_key;
 use proto::outcome::{Failure, Response, Time, Ttl};
 use proto::txn::{KeyError, Read as TxnRead, Response as TxnResponse, Timestamp};
+use types::layout::may_be_header;
 
 use super::command::Read;
 use super::error::{Error, Result};
-use super::format::{KEY_BYTES_MAX, VALUE_BYTES_MAX, Value, encode_key, encode_range, into_value};
+use super::format::{
+    KEY_BYTES_MAX, VALUE_BYTES_MAX, Value, encode_key, encode_range, into_value, split_beginning,
+};
 use super::scan::Page;
 use super::walk;
 
@@ -240,6 +243,21 @@ pub(crate) fn alive<S: Source + ?Sized>(
 ) -> Result<Option<Value>> {
     // stage 1b
     decode_alive(source.get(cf, &key_of(user_key)?)?, now)
+}
+
+/// Returns the value under an engine's key without its data, if the engine's index shows that it is absent or no
+/// collection. That is all that an overwrite needs to know. `None` means that it must be read.
+pub(crate) fn peek_string(source: &impl Source, cf: Cf, key: &[u8]) -> Option<Option<Value>> {
+    let mut found = [Peek::Unknown];
+    source.peek(cf, &[key], &mut found);
+    match found {
+        [Peek::Absent] => Some(None),
+        [Peek::Present(prefix)] => {
+            let (expiry, data) = split_beginning(&prefix)?;
+            (!may_be_header(data)).then_some(Some(Value { data: Bytes::new(), expiry }))
+        }
+        _ => None,
+    }
 }
 
 /// Decodes a stored value with `into_value`. Returns `None` if there is none, or if it has

@@ -18,7 +18,10 @@ use types::{Call, Changes, Element, Series, Span, Stored, Unavailable, View as _
 
 use super::command::{Command, Expiry};
 use super::error::{Error, Result};
-use super::format::{EMPTY_VALUE, KEY_BYTES_MAX, VALUE_BYTES_MAX, Value, encode_value, into_value};
+use super::format::{
+    CLUSTER_VALUE_BYTES_MAX, EMPTY_VALUE, KEY_BYTES_MAX, VALUE_BYTES_MAX, Value, encode_value,
+    into_value,
+};
 use super::read::{ANSWER_BYTES_MAX, Source, alive, decode_alive, key_of};
 use super::write::Writer;
 pub use called::Called;
@@ -215,6 +218,14 @@ pub(crate) fn read(view: &(dyn View + 'static), command: &Command, now: Time) ->
 /// Executes a short step that only reads, without disk access. Returns `None` if it may be long, need the disk, or fails.
 pub(crate) fn read_nowait(view: &Arc<dyn View>, command: &Command, now: Time) -> Option<Response> {
     is_short(command).then(|| NoWait::run(view, |view| read(view, command, now)))??.ok()
+}
+
+/// Makes the reads of a call, and drops its changes. Returns the bytes of its reply.
+pub(super) fn rehearse(source: &impl Source, call: &Call) -> usize {
+    let collections = Collections::new(source, Time::default());
+    let executed =
+        (!call.needs_draft()).then(|| call.execute(&collections, CLUSTER_VALUE_BYTES_MAX));
+    executed.and_then(std::result::Result::ok).map_or(0, |it| it.reply.len())
 }
 
 /// Whether a step takes about the same time whatever the size of its collections.

@@ -19,7 +19,7 @@ use super::format::{CLUSTER_VALUE_BYTES_MAX, RAW_CFS, decode_value, expiry_range
 use super::format::{Value, encode_expiry, encode_range, encode_value};
 use super::integer;
 use super::overlay::Overlay;
-use super::read::{self, Source, alive, decode_alive, key_of};
+use super::read::{self, Source, alive, decode_alive, key_of, peek_string};
 use super::typed::step::Typed;
 
 /// Bytes written and returned after which a group ends, and the rest of a chunk is left for later. The
@@ -244,7 +244,7 @@ impl Writer<'_> {
         if !self.may_expire[cf.index()] && expiry != Expiry::Keep {
             return Ok(None);
         }
-        match self.stored(cf, key) {
+        match self.stored_header(cf, key) {
             Err(Error::Engine(error)) if error.is_unreadable() && expiry != Expiry::Keep => {
                 mark!("a value that cannot be read is overwritten");
                 Ok(None)
@@ -258,6 +258,11 @@ impl Writer<'_> {
     pub(crate) fn stored(&self, cf: Cf, key: &[u8]) -> Result<Option<Value>> {
         let stored = self.overlay.get(cf, key)?;
         Ok(stored.and_then(|stored| decode_value(&stored).ok()))
+    }
+
+    /// Like [`Writer::stored`], but the data may be left out unless it is the header of a collection.
+    pub(super) fn stored_header(&self, cf: Cf, key: &[u8]) -> Result<Option<Value>> {
+        peek_string(&self.overlay, cf, key).map_or_else(|| self.stored(cf, key), Ok)
     }
 
     /// Sets many keys, all or none.

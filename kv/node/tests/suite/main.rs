@@ -5,6 +5,7 @@
 mod groups;
 mod heap;
 
+mod cold;
 mod collected;
 mod commands;
 mod commit_ts;

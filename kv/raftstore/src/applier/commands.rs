@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use proto::peer::RegionError;
-use raft::EntryId;
+use raft::{EntryId, Payload};
 
 use super::{AppliedRegion, Applier, put_region};
 use crate::collections::Few;
@@ -12,7 +12,7 @@ use crate::envelope::Envelope;
 use crate::error::Result;
 use crate::format::AppliedState;
 use crate::machine::{StateMachine, Timed};
-use crate::task::{Applied, CommandResult};
+use crate::task::{Applied, CommandResult, Task};
 
 /// Local parts of commands, by entry.
 pub(super) type Locals<L> = Vec<(EntryId, Vec<Option<L>>)>;
@@ -78,6 +78,21 @@ impl<L> CommandRun<L> {
 }
 
 impl<M: StateMachine> Applier<M> {
+    /// Announces the commands of the queued tasks to the machine.
+    pub(super) fn read_ahead(&mut self) {
+        let entries = self.queue.iter().filter_map(|task| match task {
+            Task::Apply { entries, .. } => Some(entries.iter().flatten()),
+            _ => None,
+        });
+        let payloads = entries.flatten().filter_map(|entry| match &entry.payload {
+            Payload::Normal(data) => Some(data),
+            Payload::Change(_) => None,
+        });
+        let bytes = payloads.clone().map(Bytes::len).sum();
+        let commands = payloads.filter_map(Envelope::decode).flat_map(|it| it.commands);
+        self.machine.read_ahead(self.engine.as_ref(), bytes, commands);
+    }
+
     /// Appends the writes of commands to the group's batch, and counts them.
     fn add_batch(&mut self, batch: engine::Batch, done: &mut Applied<M::Response>) {
         done.add_writes::<M>(&batch);
