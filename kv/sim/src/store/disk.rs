@@ -7,7 +7,7 @@ use engine::{Engine, bitcask, lsm};
 use node::{ClusterOptions, Gaps, Node, RawMachine};
 use proto::peer::StoreId;
 use raftstore::{Applier, LogEntry};
-use wal::{Durability, ErrFs, Fs, Wal};
+use wal::{ColdFs, Durability, ErrFs, Fs, Wal};
 
 use super::drive::Blocking;
 use super::regions;
@@ -20,6 +20,9 @@ use crate::random::mix;
 
 /// Nominal disk size in bytes, all of it free unless a fault fills the disk.
 const DISK_BYTES: u64 = 1 << 20;
+
+/// Number of reads whose data the page cache of a cold disk keeps.
+const CACHED_READS: usize = 8;
 
 /// An engine, and the log and applier of a store of a cluster.
 pub(super) struct Disk {
@@ -131,6 +134,7 @@ impl Disk {
 /// Opens the engine that the scenario has chosen for a store.
 fn open_engine(setup: &Setup<'_>, fs: Arc<dyn Fs>) -> engine::Result<(Arc<dyn Engine>, MergeStep)> {
     let (features, uid) = (setup.features, mix(setup.seed, setup.store));
+    let fs = if settings::is_cold(features) { Arc::new(ColdFs::new(fs, CACHED_READS)) } else { fs };
     if feature(features, "lsm", 0u64) >> setup.store & 1 == 1 {
         let engine = Arc::new(lsm::open(fs, "data", settings::lsm(features, uid))?);
         return Ok((Arc::clone(&engine) as _, Box::new(move || engine.step())));

@@ -149,6 +149,9 @@ pub(super) fn adapt(scenario: &mut Scenario) {
     // Few regions then wait for their turns as thousands do.
     let has_turns = stream(scenario.seed, "turns", 0).random_bool(0.3);
     scenario.features.insert("turns".to_owned(), has_turns.into());
+    // As with data that exceeds the memory, reads that must not wait are often refused.
+    let is_cold = stream(scenario.seed, "cold", 0).random_bool(0.3);
+    scenario.features.insert("cold".to_owned(), is_cold.into());
     let mut rng = stream(scenario.seed, "stalls", 0);
     let is_wide = feature(&scenario.features, "wide", 0u64) > 0;
     if !scenario.faults.is_empty() && !is_wide && rng.random_bool(STALLS_SHARE) {
@@ -263,10 +266,15 @@ pub(super) fn lsm(features: &Features, uid: u64) -> lsm::Options {
         level_bytes: 4 << 10,
         allocate_bytes: 4 << 10,
         reserve_bytes: 0,
-        cache_bytes: 16 << 10,
+        cache_bytes: if is_cold(features) { 0 } else { 16 << 10 },
         background: false,
         ..lsm::Options::default()
     }
+}
+
+/// Whether the engines have no cache, and the page cache is tiny.
+pub(super) fn is_cold(features: &Features) -> bool {
+    feature(features, "cold", 0u64) == 1
 }
 
 /// Options of bitcask.
@@ -277,7 +285,7 @@ pub(super) fn engine(features: &Features, uid: u64) -> bitcask::Options {
         segment_bytes,
         allocate_bytes: 4 << 10,
         reserve_bytes: 0,
-        cache_bytes: 64 << 10,
+        cache_bytes: if is_cold(features) { 0 } else { 64 << 10 },
         background: false,
         ..bitcask::Options::default()
     }

@@ -53,7 +53,7 @@ fn the_corpus_leaves_every_mark() {
 fn seeds_of_rare_stalls_end() {
     for seed in [5_900_684, 5_901_522] {
         let mut scenario = Scenario::draw::<Store>(seed);
-        scenario.features.retain(|name, _| !["lsm", "bulk_jobs"].contains(&&name[..]));
+        scenario.features.retain(|name, _| !["lsm", "bulk_jobs", "cold"].contains(&&name[..]));
         assert_eq!(Store::simulate(&scenario).failure, None, "{seed}");
     }
 }
