@@ -79,14 +79,15 @@ class System:
             pass
 
 
-def start_mariadb(stack: contextlib.ExitStack, folder: pathlib.Path) -> System:
+def start_mariadb(stack: contextlib.ExitStack, folder: pathlib.Path, pool: str = "512M") -> System:
     program = shutil.which("mariadbd", path=os.environ["PATH"] + ":/usr/sbin")
     if not (program and shutil.which("sysbench")):
         raise SystemExit("install the peer and the load: apt install mariadb-server sysbench")
     common = ["--no-defaults", f"--datadir={folder}", f"--user={getpass.getuser()}"]
     install = ["mariadb-install-db", *common, "--auth-root-authentication-method=normal"]
     subprocess.run(install, check=True, capture_output=True)
-    flags = ["--bind-address=127.0.0.1", f"--port={PORT}", f"--socket={folder}.sock", "--innodb-buffer-pool-size=512M"]
+    flags = ["--bind-address=127.0.0.1", f"--port={PORT}", f"--socket={folder}.sock"]
+    flags.append(f"--innodb-buffer-pool-size={pool}")
     child = subprocess.Popen([program, *common, *flags], stderr=subprocess.DEVNULL)
     stack.callback(child.wait)
     stack.callback(child.kill)

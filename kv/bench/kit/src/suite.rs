@@ -111,6 +111,7 @@ pub const ALL: &[Suite] = &[
         "CPU per SQL transaction beside MariaDB",
         &[("RUNS", "1"), ("TIME", "3"), ("ROWS", "20000"), ("SCAN_ROWS", "50000")],
     ),
+    suite("sql-cold", "SQL on rows that are on the disk beside MariaDB", &[("RUNS", "3")]),
     suite(
         "sql-apps",
         "Queries of ORMs and hot rows beside MariaDB",
