@@ -9,6 +9,7 @@ mod lookup;
 use std::borrow::Borrow;
 use std::sync::Arc;
 
+use bytes::Bytes;
 use engine::{Cf, Engine, NoWait, View};
 use mark::mark;
 
@@ -79,6 +80,12 @@ pub(crate) fn load(view: &Arc<dyn View>, chunk: &Chunk) {
         let lookups = lookup::first(LOOKUPS_MAX, std::iter::once(chunk), [true; Cf::ALL.len()]);
         Loader { view, engine: None, bytes: 0 }.load(lookups);
     }
+}
+
+/// Loads the values of raw keys, of which some are known to need the disk.
+pub(crate) fn load_keys(view: &Arc<dyn View>, keys: &[(Cf, Bytes)]) {
+    let lookups = keys.iter().take(LOOKUPS_MAX).map(|(cf, key)| Lookup::Value(*cf, key.clone()));
+    Loader { view, engine: None, bytes: 0 }.load(lookups.collect());
 }
 
 /// Runs lookups within the limit of bytes.

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use engine::View;
+use engine::{NoWait, View};
 use proto::outcome::{Failure, Response, Time};
 
 use crate::raw::error::{Error, Result};
@@ -11,6 +11,7 @@ use crate::raw::format::split_held;
 use crate::raw::hold::look::Seen;
 use crate::raw::hold::{Key, Stamp};
 use crate::raw::read::{ANSWER_BYTES_MAX, key_of};
+use crate::raw::read_ahead;
 
 /// The read of a look.
 #[derive(Debug)]
@@ -24,13 +25,21 @@ pub(crate) struct LookTask {
 
 impl LookTask {
     pub(crate) fn run(&self) -> Response {
-        self.read().unwrap_or_else(Error::into_response)
+        let may_help = self.keys.len() > 1 && self.view.starts_reads();
+        let read = may_help.then(|| NoWait::run(&self.view, |view| self.read(view))).flatten();
+        let read = read.unwrap_or_else(|| {
+            if may_help {
+                read_ahead::load_keys(&self.view, &self.keys);
+            }
+            self.read(&*self.view)
+        });
+        read.unwrap_or_else(Error::into_response)
     }
 
-    fn read(&self) -> Result<Response> {
+    fn read(&self, view: &dyn View) -> Result<Response> {
         let (mut values, mut bytes) = (Vec::with_capacity(self.keys.len()), 0);
         for (cf, key) in &self.keys {
-            let value = self.view.get(*cf, &key_of(key)?)?;
+            let value = view.get(*cf, &key_of(key)?)?;
             if value.as_ref().and_then(split_held).is_some() {
                 return Err(Failure::Conflict.into());
             }

@@ -182,3 +182,23 @@ fn bitcask_overwrites_a_string_without_reading_it() {
         assert_eq!(store.engine.stats().cfs[Cf::Expiry.index()].keys, entries);
     }
 }
+
+#[test]
+fn the_reads_of_keys_in_several_regions_overlap() {
+    let mut cluster = Cluster::open_on(cold_bitcask, 2, ReadMode::Quorum, None);
+    let engines = STORES.map(|store| cluster.disk(store).0);
+    let mut run = |command: Command, is_atomic| {
+        let call = cluster.ask(1, Chunk { commands: vec![command], is_atomic });
+        cluster.until("it is answered", |cluster| cluster.answers.contains_key(&call));
+        cluster.ticks(3);
+        cluster.answers.remove(&call).unwrap().unwrap()
+    };
+    run(put_all(Expiry::Never), false);
+    let (mut keys, mut values) = (keys(), Vec::from_iter(keys().iter().map(|it| Some(value(it)))));
+    keys.push("0 is in the first region".into());
+    values.push(None);
+    let get = Read::GetMany { cf: Cf::Default, keys };
+    let (read, waits, reads) = from_disk(&engines, || run(get.into(), true));
+    assert_eq!(read, [Response::Values(values)]);
+    assert!(waits <= WAITS_MAX && reads >= KEYS as u64 / 2, "{waits} waits for {reads} reads");
+}
