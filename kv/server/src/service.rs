@@ -16,6 +16,7 @@ mod intake;
 mod mailbox;
 mod reply;
 mod scan_program;
+mod turn;
 
 use std::fmt::Debug;
 use std::sync::Arc;

@@ -25,6 +25,7 @@ use proto::peer::{Epoch, RegionId};
 use tokio::sync::{Notify, mpsc, oneshot};
 
 use super::reply::{Destination, Reply, TaggedReply, WorkerMessage};
+use super::turn::Turn;
 use super::{Round, Service};
 
 /// A worker with at least this number of writes per read counts as serving writers.
@@ -211,7 +212,7 @@ impl Mailbox {
             slot.get_or_init(|| view);
         }
         let mut task =
-            match reduce(task, false).or_else(|task| task.run_nowait(self.service.clock.now())) {
+            match reduce(task, None).or_else(|task| task.run_nowait(self.service.clock.now())) {
                 Ok(done) => return self.service.read_done(done),
                 Err(task) => task,
             };
@@ -224,7 +225,8 @@ impl Mailbox {
             if let Some(reply) = task.client_mut() {
                 reply.if_dropped(None);
             }
-            let done = reduce(task, true).unwrap_or_else(|task| task.run(service.clock.now()));
+            let turn = Some(Turn::among(service.pool.jobs()));
+            let done = reduce(task, turn).unwrap_or_else(|task| task.run(service.clock.now()));
             service.read_done(done);
         });
         // A full pool drops the job, and so its reply, which answers.
@@ -294,10 +296,10 @@ impl Mailbox {
     }
 }
 
-/// Runs a scan through its program, or returns the task.
+/// Runs a scan through its program, or returns the task. Without a turn it does not block.
 #[expect(clippy::result_large_err, reason = "the task comes back, to be run otherwise")]
-fn reduce(task: ReadTask<Reply>, may_block: bool) -> Result<ReadDone<Reply>, ReadTask<Reply>> {
-    match task.client().and_then(|reply| reply.program()?.run(&task, may_block)) {
+fn reduce(task: ReadTask<Reply>, turn: Option<Turn>) -> Result<ReadDone<Reply>, ReadTask<Reply>> {
+    match task.client().and_then(|reply| reply.program()?.run(&task, turn)) {
         Some(outcome) => Ok(task.finish(outcome)),
         None => Err(task),
     }

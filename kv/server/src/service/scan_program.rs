@@ -6,6 +6,8 @@ use proto::frame::Frame;
 use proto::txn::{Read, pushdown};
 use proto::{Message, Request};
 
+use super::turn::Turn;
+
 /// A program, with the limit of its scan.
 #[derive(Debug)]
 #[cfg_attr(not(feature = "pushdown"), expect(dead_code, reason = "programs are ignored"))]
@@ -26,17 +28,18 @@ impl ScanProgram {
         }))
     }
 
-    /// Runs a scan through it. `None` means that this may block, or that the scan has to return plain pairs.
+    /// Runs a scan through it, in a turn of the read pool or else without blocking. `None` means that this may block, or
+    /// that the scan has to return plain pairs.
     #[cfg(feature = "pushdown")]
-    pub(super) fn run<R>(&self, task: &ReadTask<R>, may_block: bool) -> Option<Outcome> {
-        expr::reduce(&self.program, self.rows_max, !may_block, |reducer| match may_block {
-            true => task.reduce(reducer),
-            false => task.reduce_nowait(reducer),
+    pub(super) fn run<R>(&self, task: &ReadTask<R>, turn: Option<Turn>) -> Option<Outcome> {
+        expr::reduce(&self.program, self.rows_max, turn.is_none(), |reducer| match turn {
+            Some(turn) => task.reduce(&mut turn.limit(reducer)),
+            None => task.reduce_nowait(reducer),
         })
     }
 
     #[cfg(not(feature = "pushdown"))]
-    pub(super) fn run<R>(&self, _: &ReadTask<R>, _may_block: bool) -> Option<Outcome> {
+    pub(super) fn run<R>(&self, _: &ReadTask<R>, _: Option<Turn>) -> Option<Outcome> {
         None
     }
 }
