@@ -1,6 +1,7 @@
 //! The client: routing, retries and timeouts.
 
 mod monitor;
+mod patience;
 mod progress;
 mod stamping;
 
@@ -12,9 +13,10 @@ use net::Backoff;
 use proto::admin_answer::{AdminAnswer, StoreStatus};
 use proto::region::{Located, NamedRegion};
 use proto::{InRegion, Message, Request, Response, admin, raw, scheduler};
-use tokio::sync::{OnceCell, watch};
+use tokio::sync::{OnceCell, OwnedSemaphorePermit, watch};
 use tokio::time::Instant;
 
+use crate::bulk;
 use crate::connect::{Connect, Tcp};
 use crate::connection::{Answer, Connection, Failure, Outgoing};
 use crate::error::{Cause, Error, Result};
@@ -203,6 +205,14 @@ impl Client {
     /// The known leaders of transactional keys.
     pub(crate) fn leaders(&self) -> &Leaders {
         &self.inner.leaders
+    }
+
+    /// Waits for the turn of a [large step](bulk) at its leader. It counts as in flight until the result is dropped.
+    pub(crate) async fn admit(&self, request: &Request) -> Option<OwnedSemaphorePermit> {
+        let (cost, servers) = (bulk::limited_cost(request)?, &self.inner.servers);
+        let leader =
+            self.leader_for(request).map_or_else(|| servers.current(), |it| servers.at(&it));
+        leader.bulk_steps.admit(cost).await
     }
 
     /// The callers that wait for a timestamp.
@@ -403,8 +413,8 @@ impl Client {
         Some(())
     }
 
-    /// Sends a request to one server, once. If other servers could serve it, an idempotent request is limited to the
-    /// attempt timeout.
+    /// Sends a request to one server, once. If other servers could serve it, an idempotent request ends when its
+    /// [patience] does.
     async fn attempt(
         &self,
         server: &Arc<Server>,
@@ -428,12 +438,11 @@ impl Client {
             connection.report_issued(self.inner.timestamps.newest());
         }
         let call = slot.call(message);
-        let timeout = self.inner.options.attempt_timeout + expected_delay(&message.message);
         let outcome = if writes || only.is_some() || self.inner.servers.len() == 1 {
             call.await
         } else {
-            let silent = |_| Error::Unfinished { cause: Cause::Deadline { timeout } };
-            tokio::time::timeout(timeout, call).await.map_err(silent)?
+            patience::wait(call, &message.message, server, self.inner.options.attempt_timeout)
+                .await?
         };
         let answer = outcome.map_err(|failure| error(failure, &server.address, writes))?;
         server.count_response();
@@ -500,16 +509,6 @@ fn first_key(request: &raw::Request) -> Option<&Bytes> {
         raw::Request::BatchPut { pairs, .. } => pairs.first().map(|(key, _)| key),
         _ => None,
     }
-}
-
-/// Returns how much longer than for a read a healthy server may be silent: a step of a transaction takes time for each
-/// key, and may wait for a lock.
-fn expected_delay(message: &Message) -> Duration {
-    use proto::txn::{Target, Write};
-    let Message::Request(Request::TxnWrite(write)) = message else { return Duration::ZERO };
-    let keys = if let Target::Keys(keys) = write.target() { keys.len() as u64 } else { 0 };
-    let wait_ms = if let Write::PessimisticLock(lock) = write { lock.wait_ms } else { 0 };
-    Duration::from_millis(wait_ms + keys)
 }
 
 /// Classifies the failure of one attempt by what the caller can do.

@@ -68,6 +68,7 @@
 //!
 //! Left out: routing of multi-key requests. Any store accepts and forwards them.
 
+mod bulk;
 mod channel;
 mod client;
 mod connect;

@@ -24,7 +24,8 @@ pub struct Options {
     pub timeout: Duration,
     /// Timeout of one connection attempt.
     pub connect_timeout: Duration,
-    /// Time after which a read fails over to another server, if there are several.
+    /// Time after which a read fails over to another server, if there are several. A scan or a large step of a transaction
+    /// stays until its server has executed no request for that long.
     pub attempt_timeout: Duration,
     /// Maximum number of retries of a request that certainly had no effect.
     pub retries: u32,

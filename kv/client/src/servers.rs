@@ -7,7 +7,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 
 use parking_lot::Mutex;
+use tokio::time::Instant;
 
+use crate::bulk::BulkSteps;
 use crate::channel::Channel;
 use crate::error::{Error, Result};
 use crate::options::Options;
@@ -24,11 +26,14 @@ const FURTHER_MAX: usize = 10_000;
 /// One server, and the connections to it.
 pub(crate) struct Server {
     pub(crate) address: String,
+    pub(crate) bulk_steps: BulkSteps,
     channels: Vec<Channel>,
     /// Round-robin counter for the channels.
     turn: AtomicUsize,
     /// Number of requests that it has executed.
     responses: AtomicU64,
+    /// When the last of them was answered, or else when the server was added.
+    last_response: Mutex<Instant>,
 }
 
 /// All servers.
@@ -49,7 +54,15 @@ impl Server {
     fn new(address: &str, options: &Options) -> Arc<Server> {
         let channels = (0..options.connections).map(|_| Channel::new(options)).collect();
         let (turn, responses) = (AtomicUsize::new(0), AtomicU64::new(0));
-        Arc::new(Server { address: address.to_owned(), channels, turn, responses })
+        let last_response = Mutex::new(Instant::now());
+        Arc::new(Server {
+            address: address.to_owned(),
+            bulk_steps: BulkSteps::default(),
+            channels,
+            turn,
+            responses,
+            last_response,
+        })
     }
 
     /// Returns the next channel, round-robin.
@@ -61,7 +74,12 @@ impl Server {
         self.responses.load(Ordering::Relaxed)
     }
 
+    pub(crate) fn last_response(&self) -> Instant {
+        *self.last_response.lock()
+    }
+
     pub(crate) fn count_response(&self) {
+        *self.last_response.lock() = Instant::now();
         self.responses.fetch_add(1, Ordering::Relaxed);
     }
 

@@ -101,6 +101,7 @@ impl Client {
         request: Request,
         program: Option<&Bytes>,
     ) -> Result<Response> {
+        let _in_flight = self.admit(&request).await;
         let deadline = Instant::now() + self.timeout();
         loop {
             let call = Call { writes: false, timeout: self.timeout(), server: None };

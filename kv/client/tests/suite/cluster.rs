@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use crate::support::peer::{Dock, Peer, pipes};
 use proto::raw::Response;
-use proto::{ErrorCode, Message};
-use tinykv_client::{Cause, Client, Error, Options};
+use proto::{ErrorCode, Message, Request, txn};
+use tinykv_client::{Cause, Client, Cluster as _, Error, Options};
 use tokio::task::JoinHandle;
 
 /// A client of servers `a`, `b` and `c`, connected to `a`.
@@ -130,6 +130,77 @@ async fn a_read_without_an_answer_is_asked_elsewhere_and_a_write_is_not() {
     assert!(started.elapsed() < Duration::from_secs(2), "{:?}", started.elapsed());
     c.value(id, "value").await;
     assert_eq!(read.await.unwrap().unwrap().as_deref(), Some(&b"value"[..]));
+}
+
+/// Returns the next request on keys. The server tells a client that asks that it knows no scheduler.
+async fn next_on_keys(peer: &mut Peer) -> (u64, Request) {
+    loop {
+        match peer.next().await.unwrap() {
+            (id, Message::Request(Request::Admin(_))) => {
+                let none = proto::admin::Response::Schedulers(Vec::new());
+                peer.send(id, Message::Response(proto::Response::Admin(none))).await;
+            }
+            (id, Message::Request(request)) => return (id, request),
+            other => panic!("{other:?} instead of a request"),
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_scan_stays_with_a_busy_server_and_leaves_a_silent_one() {
+    let (client, mut a, mut dock) = connected().await;
+    let (point, scanning) = (txn::ReadPoint::at(txn::Timestamp(1)), client.clone());
+    let (start, end, limit) = ("k".into(), None, 1);
+    let scan = txn::Read::Scan { start, end, limit, reverse: false, keys_only: false, point };
+    let mut scan =
+        tokio::spawn(async move { scanning.send(Request::TxnRead(scan)).await.map(drop) });
+    assert!(matches!(next_on_keys(&mut a).await, (_, Request::TxnRead(_))));
+    let mut busy = tokio::time::interval(Duration::from_millis(700));
+    for _ in 0..5 {
+        busy.tick().await;
+        assert_eq!(dock.attempts().len(), 1);
+        let write = put(&client);
+        let (id, _) = next_on_keys(&mut a).await;
+        a.answer(id, Response::Done).await;
+        write.await.unwrap().unwrap();
+    }
+    let silent_since = tokio::time::Instant::now();
+    let mut b = during(&mut scan, dock.greeted()).await;
+    assert!(matches!(next_on_keys(&mut b).await, (_, Request::TxnRead(_))));
+    let Options { attempt_timeout, backoff_min, .. } = Options::default();
+    assert!(
+        (attempt_timeout..=attempt_timeout + 2 * backoff_min).contains(&silent_since.elapsed())
+    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn large_commits_wait_for_each_other_outside_their_timeout_and_small_ones_pass() {
+    let (client, mut store, _dock) = crate::support::peer::connected(Options::default()).await;
+    let commit = |keys: usize| {
+        let (start_ts, commit_ts) = (txn::Timestamp(1), txn::Timestamp(2));
+        let step = txn::Write::Commit { keys: vec!["k".into(); keys], start_ts, commit_ts };
+        let client = client.clone();
+        tokio::spawn(async move { client.send(Request::TxnWrite(step)).await })
+    };
+    let commits = [20_000, 20_000, 20_000, 1].map(commit);
+    let mut arrivals = Vec::new();
+    for _ in 0..3 {
+        let mut ids = Vec::new();
+        // Three rounds take longer than one request may.
+        let end = tokio::time::Instant::now() + Duration::from_secs(4);
+        while let Ok(next) = tokio::time::timeout_at(end, next_on_keys(&mut store)).await {
+            let (id, Request::TxnWrite(step)) = next else { panic!("{next:?}") };
+            ids.push((id, step.bytes()));
+        }
+        arrivals.push(Vec::from_iter(ids.iter().map(|(_, keys)| *keys)));
+        for (id, _) in ids {
+            store.send(id, Message::Response(proto::Response::Txn(txn::Response::Done))).await;
+        }
+    }
+    assert_eq!(arrivals, [vec![20_000, 1], vec![20_000], vec![20_000]]);
+    for commit in commits {
+        commit.await.unwrap().unwrap();
+    }
 }
 
 #[tokio::test(start_paused = true)]
