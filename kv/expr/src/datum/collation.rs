@@ -222,6 +222,17 @@ impl Collation {
             }
     }
 
+    /// Whether bytes are printable ASCII characters that differ in this collation. That needs no weights, so searches
+    /// use it to pass over most of a text.
+    #[inline]
+    pub(crate) fn is_other_ascii(self, a: u8, b: u8) -> bool {
+        let is_printable = |byte| matches!(byte, b' '..=b'~');
+        is_printable(a)
+            && is_printable(b)
+            && a != b
+            && !(a.eq_ignore_ascii_case(&b) && self.ignores_case())
+    }
+
     fn order(self) -> Order {
         match self {
             Self::Legacy => Order::Folded,
@@ -270,5 +281,26 @@ fn fold(letter: char) -> char {
         | '\u{386}'..='\u{52f}'
         | '\u{1e00}'..='\u{1eff}' => letter.to_lowercase().nfd().next().unwrap_or(letter),
         _ => letter.to_ascii_lowercase(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn printable_ascii_differs_as_its_weights_do() {
+        for collation in Collation::NAMED.map(|it| it.0).into_iter().chain([Collation::Legacy]) {
+            for (a, b) in (b' '..=b'~').flat_map(|a| (b' '..=b'~').map(move |b| (a, b))) {
+                let (one, other) = (char::from(a), char::from(b));
+                let order = collation.compare(&one.to_string(), &other.to_string());
+                let differs = [!collation.is_same_letter(one, other), order.is_ne()];
+                assert_eq!(
+                    [collation.is_other_ascii(a, b); 2],
+                    differs,
+                    "{collation:?} {one} {other}"
+                );
+            }
+        }
     }
 }

@@ -30,8 +30,12 @@ pub(super) static ALL: &[Function] = &[
     }),
     Strict.of("length octet_length", 1..=1, INT, |a| ok(a[0].encoded().len())),
     Characters.of("char_length character_length", 1..=1, INT, |a| ok(length(&a[0]))),
-    Strict.of("upper ucase", 1..=1, STRING, |a| map_text(&a[0], char::to_uppercase)),
-    Strict.of("lower lcase", 1..=1, STRING, |a| map_text(&a[0], char::to_lowercase)),
+    Strict.of("upper ucase", 1..=1, STRING, |a| {
+        map_text(&a[0], char::to_uppercase, str::to_ascii_uppercase)
+    }),
+    Strict.of("lower lcase", 1..=1, STRING, |a| {
+        map_text(&a[0], char::to_lowercase, str::to_ascii_lowercase)
+    }),
     Characters.of("left", 2..=2, STRING, |a| slice(&a[0], 0, count(&a[1]))),
     Characters.of("right", 2..=2, STRING, |a| {
         slice(&a[0], length(&a[0]).saturating_sub(count(&a[1])), usize::MAX)
@@ -249,7 +253,11 @@ pub(super) fn collation(arguments: &[Value]) -> Collation {
 }
 
 /// Changes the case of each character that has a single counterpart: `ß` stays as it is.
-fn map_text<I: ExactSizeIterator<Item = char>>(value: &Value, map: fn(char) -> I) -> Result<Value> {
+fn map_text<I: ExactSizeIterator<Item = char>>(
+    value: &Value,
+    map: fn(char) -> I,
+    map_ascii: fn(&str) -> String,
+) -> Result<Value> {
     // The dot of the Turkish capital would become a second character.
     let mapped = |letter| {
         if letter == 'İ' && map('I').eq(['i']) {
@@ -261,6 +269,7 @@ fn map_text<I: ExactSizeIterator<Item = char>>(value: &Value, map: fn(char) -> I
     };
     match value {
         Value::Bytes(_) => ok(value.clone()),
+        Value::Text(text, _) if text.is_ascii() => ok(map_ascii(text)),
         other => ok(other.to_text().chars().map(mapped).collect::<String>()),
     }
 }
@@ -370,13 +379,22 @@ fn locate(needle: &Value, haystack: &Value, start: usize) -> Option<usize> {
             collation.compare(it, &needle).is_eq() && spaces(it) == spaces(&needle)
         })
     };
-    Some(start + offsets.take_while(|_| !is_abandoned()).position(is_match)?)
+    let begins_otherwise = |at: usize| {
+        let firsts = haystack.as_bytes().get(at).zip(needle.as_bytes().first());
+        firsts.is_some_and(|(a, b)| collation.is_other_ascii(*a, *b))
+    };
+    let candidates = offsets.enumerate().filter(|(_, at)| !begins_otherwise(*at));
+    Some(start + candidates.take_while(|_| !is_abandoned()).find(|(_, at)| is_match(*at))?.0)
 }
 
 /// Matches a pattern of `LIKE`. After a mismatch only the last `%` is extended, so the time is not exponential.
 pub(super) fn like(text: &str, pattern: &str, escape: Option<char>, collation: Collation) -> bool {
     let is_same = |a: Option<char>, b: Option<char>| {
-        a.zip(b).is_some_and(|(a, b)| collation.is_same_letter(a, b))
+        a.zip(b).is_some_and(|(a, b)| {
+            let bytes = u8::try_from(a).ok().zip(u8::try_from(b).ok());
+            !bytes.is_some_and(|(a, b)| collation.is_other_ascii(a, b))
+                && collation.is_same_letter(a, b)
+        })
     };
     let (mut text, mut pattern, mut resume) = (text.chars(), pattern.chars(), None);
     loop {
@@ -384,6 +402,7 @@ pub(super) fn like(text: &str, pattern: &str, escape: Option<char>, collation: C
             None if text.as_str().is_empty() => return true,
             None => false,
             wanted if wanted == escape => is_same(text.next(), pattern.next().or(wanted)),
+            Some('%') if pattern.as_str().is_empty() => return true,
             Some('%') => {
                 resume = Some((text.clone(), pattern.clone()));
                 true
@@ -397,7 +416,60 @@ pub(super) fn like(text: &str, pattern: &str, escape: Option<char>, collation: C
                 return false;
             };
             resume.0.next();
+            let is_literal =
+                |it: &u8| ![Some('%'), Some('_'), escape].contains(&Some(char::from(*it)));
+            if let Some(wanted) = resume.1.as_str().bytes().next().filter(is_literal) {
+                let rest = resume.0.as_str();
+                let others = rest.bytes().take_while(|it| collation.is_other_ascii(*it, wanted));
+                resume.0 = rest[others.count()..].chars();
+            }
             (text, pattern) = resume.clone();
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// All words of up to four of these letters.
+    fn words(letters: &str) -> Vec<String> {
+        let longer = |words: &Vec<String>| {
+            Some(
+                words
+                    .iter()
+                    .flat_map(|it| letters.chars().map(move |last| format!("{it}{last}")))
+                    .collect(),
+            )
+        };
+        std::iter::successors(Some(vec![String::new()]), longer).take(5).flatten().collect()
+    }
+
+    /// The definition of `LIKE`, with `!` as its escape.
+    fn matches(text: &[char], pattern: &[char], collation: Collation) -> bool {
+        match (pattern, text) {
+            ([], _) => text.is_empty(),
+            (['%', rest @ ..], _) => {
+                (0..=text.len()).any(|at| matches(&text[at..], rest, collation))
+            }
+            (_, []) => false,
+            (['_', rest @ ..], [_, tail @ ..]) => matches(tail, rest, collation),
+            (['!', wanted, rest @ ..] | [wanted, rest @ ..], [first, tail @ ..]) => {
+                collation.is_same_letter(*first, *wanted) && matches(tail, rest, collation)
+            }
+        }
+    }
+
+    #[test]
+    fn like_passes_over_no_match() {
+        let (texts, patterns) = (words("Aäb%"), words("aä%_!"));
+        for collation in [Collation::Uca900, Collation::Bin] {
+            for (text, pattern) in texts.iter().flat_map(|it| patterns.iter().map(move |p| (it, p)))
+            {
+                let [letters, wanted] = [text, pattern].map(|it| Vec::from_iter(it.chars()));
+                let expected = matches(&letters, &wanted, collation);
+                assert_eq!(like(text, pattern, Some('!'), collation), expected, "{text} {pattern}");
+            }
         }
     }
 }
