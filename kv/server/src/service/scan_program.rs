@@ -34,7 +34,7 @@ impl ScanProgram {
     pub(super) fn run<R>(&self, task: &ReadTask<R>, turn: Option<Turn>) -> Option<Outcome> {
         expr::reduce(&self.program, self.rows_max, turn.is_none(), |reducer| match turn {
             Some(turn) => task.reduce(&mut turn.limit(reducer)),
-            None => task.reduce_nowait(reducer),
+            None => task.reduce_nowait(&mut Turn::quick().limit(reducer)),
         })
     }
 

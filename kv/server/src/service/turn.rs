@@ -1,4 +1,4 @@
-//! The time for which a scan may hold a thread of the read pool: [`Turn`].
+//! The time for which a scan may hold a thread: [`Turn`].
 //!
 //! A scan with a program ends after any row, and its client asks for the rest. So scans share the pool like processes share
 //! a core: the more there are, the shorter their turns. A job then waits about as long behind a hundred scans as behind ten,
@@ -16,8 +16,11 @@ use proto::txn::pushdown::Reducer;
 const ROUND: Duration = Duration::from_millis(400);
 
 /// Bounds of a turn. A shorter one would cost about as much as its request.
-const TURN_MIN: Duration = Duration::from_millis(2);
+const TURN_MIN: Duration = Duration::from_millis(4);
 const TURN_MAX: Duration = Duration::from_millis(50);
+
+/// The turn on a thread that serves connections. Every piece of a long scan wastes it before it goes to the pool.
+const QUICK_TURN: Duration = Duration::from_micros(200);
 
 /// Number of rows between two looks at the clock.
 const ROWS_PER_LOOK: usize = 32;
@@ -33,6 +36,11 @@ impl Turn {
     pub(super) fn among(jobs: usize) -> Turn {
         let share = ROUND / u32::try_from(jobs.max(1)).unwrap_or(u32::MAX);
         Turn { end: Instant::now() + share.clamp(TURN_MIN, TURN_MAX) }
+    }
+
+    /// Begins a turn on a thread that serves connections.
+    pub(super) fn quick() -> Turn {
+        Turn { end: Instant::now() + QUICK_TURN }
     }
 
     /// Returns a reducer that takes no more rows once the turn is over.
@@ -97,7 +105,7 @@ mod tests {
 
     #[test]
     fn turns_shrink_as_the_queue_grows() {
-        for (jobs, millis) in [(0, 50), (8, 50), (40, 10), (100_000, 2)] {
+        for (jobs, millis) in [(0, 50), (8, 50), (40, 10), (100_000, 4)] {
             let (before, turn) = (Instant::now(), Turn::among(jobs));
             let length = Duration::from_millis(millis);
             assert!((before + length..=Instant::now() + length).contains(&turn.end), "{jobs}");
