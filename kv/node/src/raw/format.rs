@@ -144,25 +144,24 @@ pub fn decode_value(value: &Bytes) -> engine::Result<Value> {
 
 /// [`decode_value`] for a value that is not needed afterwards, which saves counting its references.
 pub(crate) fn into_value(mut value: Bytes) -> engine::Result<Value> {
-    let (header_bytes, expiry) = match value.split_first() {
-        Some((&HELD, _)) => match split_held(&value) {
-            Some((_, value)) => return into_value(value),
-            None => return Err(not_raw("its hold is cut off")),
+    if let Some((expiry, data)) = split_beginning(&value) {
+        value.advance(value.len() - data.len());
+        return Ok(Value { data: value, expiry });
+    }
+    match value.first() {
+        Some(&HELD) => match split_held(&value) {
+            Some((_, value)) => into_value(value),
+            None => Err(not_raw("its hold is cut off")),
         },
-        Some((0, _)) => (1, None),
-        Some((&EXPIRES, rest)) => match rest.first_chunk() {
-            Some(ms) => (9, Some(Time(u64::from_be_bytes(*ms)))),
-            None => return Err(not_raw("its expiry is cut off")),
-        },
-        Some((flags, _)) => return Err(not_raw(&format!("its header {flags:#04x} is not known"))),
-        None => return Err(not_raw("it has no header")),
-    };
-    value.advance(header_bytes);
-    Ok(Value { data: value, expiry })
+        Some(&EXPIRES) => Err(not_raw("its expiry is cut off")),
+        Some(flags) => Err(not_raw(&format!("its header {flags:#04x} is not known"))),
+        None => Err(not_raw("it has no header")),
+    }
 }
 
 /// Splits the beginning of an engine's value into the expiry and the beginning of the user's value. Returns `None` if
-/// that takes more of it.
+/// that takes more of it, or if the key is held.
+#[inline]
 pub(crate) fn split_beginning(beginning: &[u8]) -> Option<(Option<Time>, &[u8])> {
     match beginning.split_first()? {
         (0, data) => Some((None, data)),
