@@ -2,7 +2,7 @@
 //!
 //! A scan with a program ends after any row, and its client asks for the rest. So scans share the pool like processes share
 //! a core: the more there are, the shorter their turns. A job then waits about as long behind a hundred scans as behind ten,
-//! and no request outlasts its client's timeout because its rows are slow to read.
+//! and rows that are slow to read make a piece shorter.
 
 #![cfg_attr(not(feature = "pushdown"), expect(dead_code, reason = "programs are ignored"))]
 
