@@ -195,6 +195,7 @@ impl<E: WalEntry> SharedWal<E> {
     pub fn purge(&self) -> Result<PurgeReport> {
         let appender = &self.owner.shared.appender;
         let mut purge = appender.lock().begin_purge();
+        purge.give_back()?;
         while let Some(block) = purge.read_block()? {
             appender.lock().rewrite(&mut purge, block)?;
         }

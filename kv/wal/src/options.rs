@@ -40,7 +40,8 @@ pub struct Options {
     /// exceeds the usual pool. They are used up before new ones are created. With enough to cover
     /// `purge_bytes`, a growing log never waits behind zero-filling. At most 1024.
     pub prefill_segments: usize,
-    /// Whether purged segments become prepared ones. Otherwise they are removed.
+    /// Whether purged segments become prepared ones. Otherwise they are removed, as are those beyond
+    /// `prefill_segments` while the disk is nearly full.
     pub recycle: bool,
     /// Encoded blocks kept in memory for reading.
     pub cache_bytes: usize,

@@ -62,12 +62,15 @@ fn kept(options: &Options) -> usize {
     options.pool_segments.max(READY_MIN)
 }
 
+/// Returns the number of files that a log has from the beginning, if it is prefilled. The first one is taken at once.
+fn prefilled(options: &Options) -> usize {
+    if options.prefill_segments > 0 { options.prefill_segments + 1 } else { 0 }
+}
+
 impl Pool {
     /// Creates the pool of a log that has `used` segments.
     pub(crate) fn new(ready: Vec<Prepared>, next_seq: u32, used: usize, options: &Options) -> Pool {
-        // The first one is taken at once.
-        let prefill = if options.prefill_segments > 0 { options.prefill_segments + 1 } else { 0 };
-        let wanted = kept(options).max(prefill.saturating_sub(used));
+        let wanted = kept(options).max(prefilled(options).saturating_sub(used));
         let queue = Queue { ready: ready.into(), wanted, next_seq, ..Queue::default() };
         Pool { queue: Mutex::new(queue), changed: Condvar::new() }
     }
@@ -166,6 +169,14 @@ impl Pool {
         queue.failed = None;
         self.changed.notify_all();
         rest
+    }
+
+    /// Gives up the purged files that a log of `used` segments has beyond its prefilled size, and returns them.
+    pub(crate) fn take_surplus(&self, used: usize, options: &Options) -> Vec<PathBuf> {
+        let mut queue = self.queue.lock();
+        let kept = prefilled(options).saturating_sub(used + queue.ready.len());
+        let kept = kept.min(queue.recyclable.len());
+        queue.recyclable.split_off(kept)
     }
 
     /// From now on a thread runs [`Pool::work`].

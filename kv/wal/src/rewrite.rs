@@ -26,6 +26,9 @@ const CHUNK: u64 = 256 << 10;
 /// Number of items at which a block takes no further group.
 const ITEMS_MAX: usize = 256;
 
+/// A disk is tight if it has no room for this many segments.
+const TIGHT_SEGMENTS: u64 = 16;
+
 /// A purge that is under way; other writes may come between its steps.
 #[derive(Debug)]
 pub(crate) struct Purge {
@@ -108,13 +111,26 @@ impl Purge {
         Ok(bytes > 0)
     }
 
+    /// Removes the files that wait for reuse if the disk is tight. They are what a burst of writes has left, and whoever
+    /// shares the disk may need their space before this log can be compacted again.
+    pub(crate) fn give_back(&self) -> Result<()> {
+        let Store { dir, options, state, pool, .. } = &*self.store;
+        let tight_bytes = TIGHT_SEGMENTS * options.segment_bytes;
+        if !dir.fs.room(&dir.path).is_ok_and(|room| room.free < tight_bytes) {
+            return Ok(());
+        }
+        let used = state.read().segments.len();
+        dir.remove(&pool.take_surplus(used, options))
+    }
+
     /// Ends the purge by removing or recycling the segments that it has freed.
     pub(crate) fn finish(self, freed: Vec<Segment>) -> Result<PurgeReport> {
-        let report = PurgeReport { freed: freed.len(), ..self.report };
-        if !freed.is_empty() {
+        let count = freed.len();
+        if count > 0 {
             dispose(&self.store, freed)?;
+            self.give_back()?;
         }
-        Ok(report)
+        Ok(PurgeReport { freed: count, ..self.report })
     }
 }
 

@@ -111,6 +111,7 @@ impl<E: WalEntry> Wal<E> {
     /// As [`Wal::write`].
     pub fn purge(&mut self) -> Result<PurgeReport> {
         let mut purge = self.appender.begin_purge();
+        purge.give_back()?;
         while let Some(block) = purge.read_block()? {
             self.appender.rewrite(&mut purge, block)?;
         }

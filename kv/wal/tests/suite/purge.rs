@@ -4,7 +4,7 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use tinykv_wal::{Durability, GroupId, LogBatch, MemFs, Options, RawEntry, SharedWal, Wal};
+use tinykv_wal::{Durability, Fs, GroupId, LogBatch, MemFs, Options, RawEntry, SharedWal, Wal};
 
 use crate::model::{self, DIR, entry};
 
@@ -182,4 +182,25 @@ fn ten_thousand_idle_groups_take_less_than_200_bytes_each() {
     let (wal, _) = model::open(&fs, &options).unwrap();
     assert_eq!(wal.metrics().groups, 10_000);
     assert!(each(wal.metrics().index_bytes) < 200, "after recovery: {:?}", wal.metrics());
+}
+
+#[test]
+fn files_kept_for_reuse_are_given_back_when_the_disk_gets_tight() {
+    let options = Options { recycle: true, prefill_segments: 6, pool_segments: 2, ..options() };
+    let fs = MemFs::new();
+    let files = || fs.list(Path::new(DIR)).unwrap().len() - 1;
+    let mut wal = model::open(&fs, &options).unwrap().0;
+    let next = fill(&mut wal, 1, 1, 12);
+    wal.purge().unwrap();
+    assert!(files() >= 10, "{} files", files());
+    fs.set_capacity(Some((files() as u64 + 2) * options.segment_bytes));
+    wal.purge().unwrap();
+    assert_eq!(files(), 7, "the prefilled ones stay");
+    // They are enough, even if all other space is taken.
+    fs.set_capacity(Some(7 * options.segment_bytes + 1000));
+    (0..10).fold(next, |next, _| {
+        let next = fill(&mut wal, 1, next, 2);
+        wal.purge().unwrap();
+        next
+    });
 }
