@@ -40,6 +40,7 @@ use crate::machine::StateMachine;
 use crate::peer::Peer;
 use crate::peers::{Peers, RegionSet};
 use crate::proposals::{Failed, QueuedCommand, Tag};
+use crate::quota::Quota;
 use crate::reads::ReadRequest;
 use crate::ready::{Alarm, Ready};
 use crate::rounds::Rounds;
@@ -163,6 +164,7 @@ pub struct Store<M: StateMachine> {
     /// Log writes in flight, oldest first.
     writes: VecDeque<Write<M>>,
     stall: Stall,
+    quota: Quota,
     /// Number of the last log write.
     number: u64,
     /// Entries of followers that the applier gets later.
@@ -187,6 +189,8 @@ pub struct Store<M: StateMachine> {
 #[derive(Debug)]
 struct Write<M: StateMachine> {
     number: u64,
+    /// Bytes that were taken from leaders before those that it holds.
+    received_before: u64,
     portions: Vec<Portion>,
     promises: Vec<PeerMessage>,
     tasks: Vec<Task<M>>,
@@ -219,6 +223,7 @@ impl<M: StateMachine> Store<M> {
             receivers: BTreeSet::new(),
             paced: (Vec::new(), 0),
             stall: Stall::default(),
+            quota: Quota::default(),
             dirty: RegionSet::new(1),
             out: Ready::default(),
             log: NextWrite::default(),

@@ -59,6 +59,7 @@ pub const PRODUCT: &[&str] = &[
     "a command is overtaken",
     "a command's entry is replaced",
     "a commit index is held back",
+    "a follower has no room for more entries",
     "a follower that hibernated wakes the others",
     "a key of another region is refused",
     "a log is begun anew after its snapshot",

@@ -173,7 +173,7 @@ impl Maintenance {
     }
 
     pub(super) fn room_measured<R>(&mut self, parts: &mut Parts<'_, R>, report: RoomReport) {
-        self.space.measured(parts, report);
+        self.space.measured(parts, report, &*self.engine);
     }
 
     pub(super) fn purged(&mut self, regions: &mut Regions, blocking: &[(GroupId, u32)]) {

@@ -6,8 +6,8 @@
 //!                       none  full: nothing is written, reads go on
 //! ```
 //!
-//! A store that is short of space transfers leadership, refuses requests that need space, and accepts
-//! what other leaders replicate to it. Once the disk is full, the log and the applier keep the pending
+//! A store that is short of space transfers leadership, refuses requests that need space, and goes on
+//! as a follower. Once the disk is full, the log and the applier keep the pending
 //! writes in order, and retry them. Nothing that is pending was promised or answered. When space is
 //! available again, the store resumes without intervention.
 //!
@@ -17,7 +17,8 @@
 //!
 //! A cluster must not fill its own disks: a committed entry that finds no room holds up the removals behind it. So
 //! a leader counts the writes that the last measurement has not seen, and lets further ones wait for the next
-//! measurement if these may have used up the space above the reserve.
+//! measurement if these may have used up the space above the reserve. A follower takes only the entries and snapshots that
+//! the last measurement found room for. Below the reserve it takes a few entries at a time, as it applies them.
 
 mod need;
 
@@ -25,6 +26,7 @@ use std::collections::BTreeMap;
 
 use proto::outcome::Shortage;
 use proto::peer::RegionId;
+use raftstore::Intake;
 
 use crate::raw::command::Chunk;
 use crate::ready::RoomReport;
@@ -153,6 +155,22 @@ impl Room {
         self.promised_bytes = self.next_promised_bytes.take().unwrap_or(self.promised_bytes);
     }
 
+    /// Returns what the store may take from leaders after a measurement, at whose beginning it had received `before` bytes.
+    pub(super) fn intake(&self, report: RoomReport, before: u64) -> Intake {
+        let mut intake = Intake::default();
+        let Some(spare) = self.spare_bytes else { return intake };
+        // An entry is in the log and in the engine for a while. Without spare room, the next measurement begins halfway
+        // through the trickle, so a follower that keeps up never waits for it.
+        let trickle = (2 * self.unmeasured_bytes_max).saturating_sub(report.unapplied_bytes);
+        let entries = if report.log_is_full { 0 } else { trickle.max(spare / 2) };
+        intake.entries_until = before.saturating_add(entries);
+        // Like locks, chunks borrow from the reserve and go again.
+        intake.snapshots_until = before.saturating_add(self.lock_loan_bytes);
+        intake.small_snapshot_bytes =
+            if self.lacks() == Some(Shortage::Full) { 0 } else { trickle / 2 };
+        intake
+    }
+
     /// Returns size and free space of the disk in bytes as measured last; 0 if they are unknown.
     pub(super) fn disk(&self) -> (u64, u64) {
         self.disk
@@ -230,6 +248,10 @@ impl Room {
         };
         if short.of != of {
             (short.of, short.since) = (of, now);
+            // Any store that still takes removals is a better leader now, even one that was tried.
+            if of == Shortage::Full {
+                short.transfers.clear();
+            }
         }
         let gives_up = of == Shortage::Full && now >= short.since + 2 * self.election_ticks;
         gives_up.then_some(Reaction::GiveUpWrites)
@@ -358,6 +380,7 @@ mod tests {
         assert_eq!(room.admits(REGION, &put(), 25), WriteDecision::Refuse(Shortage::Low));
         room.stalled(26);
         assert_eq!(room.decide(26), None);
+        room.transferred(REGION, 0, true, 26);
         assert_eq!(room.admits(REGION, &delete, 26), WriteDecision::Wait);
         assert_eq!(room.admits(REGION, &delete, 46), WriteDecision::Refuse(Shortage::Full));
         assert_eq!(room.decide(46), Some(Reaction::GiveUpWrites));
@@ -377,6 +400,16 @@ mod tests {
         assert_eq!(room.next_turn(REGION, 57), Some(1));
         room.transferred(REGION, 1, true, 57);
         assert_eq!(room.admits(REGION, &put(), 57), WriteDecision::Refuse(Shortage::Low));
+    }
+
+    #[test]
+    fn a_store_that_becomes_full_transfers_again_at_once() {
+        let mut room = Room::new(Some(100 << 20), 10);
+        room.measured(report(99));
+        assert_eq!(room.decide(0), Some(Reaction::EnterShortage(Shortage::Low)));
+        room.transferred(REGION, 0, true, 0);
+        room.stalled(1);
+        assert_eq!((room.decide(1), room.next_turn(REGION, 1)), (None, Some(0)));
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! A leader proposes no more than its disk has room for.
+//! A store proposes, and takes from leaders, no more than its disk has room for.
 
 use engine::Cf;
 use proto::peer::RegionId;
@@ -23,9 +23,7 @@ fn the_log_is_purged_once_it_has_grown_by_a_segment() {
     cluster.ticks(30);
     STORES.into_iter().for_each(|store| cluster.node(store).report(measurement(20 << 20)));
     for count in 1..=10 {
-        let append =
-            Write::Append { cf: Cf::Default, key: "a".into(), tail: vec![0; 100_000].into() };
-        cluster.ask(1, Chunk::from(vec![append.into()]));
+        cluster.ask(1, large_append());
         cluster.ticks(2);
         assert_eq!(cluster.purging.len(), if count < 10 { 0 } else { 3 }, "after {count} writes");
     }
@@ -104,4 +102,66 @@ fn transactions_stay_out_of_the_margin_of_the_engine() {
     let executed = |step: txn::Write| [95, 85, 70].map(|it| is_executed(step.clone(), it, 75));
     assert_eq!(executed(lock(&["b"], 200).into()), [true, false, false]);
     assert_eq!(executed(status("a", 110).into()), [true, true, false]);
+}
+
+fn large_append() -> Chunk {
+    let tail = vec![0; 100_000].into();
+    Chunk::from(vec![Write::Append { cf: Cf::Default, key: "a".into(), tail }.into()])
+}
+
+/// Returns a cluster of one region that store 1 leads.
+fn led_by_first() -> Cluster {
+    let mut cluster = Cluster::open(1, ReadMode::Quorum, None);
+    cluster.link(&STORES);
+    cluster.ticks(40);
+    let leader = cluster.leader(1);
+    if leader != 1 {
+        cluster.raft_mut(leader).transfer_leader(RegionId(1), raft::NodeId(1)).unwrap();
+    }
+    cluster.ticks(2);
+    assert_eq!(cluster.leader(1), 1);
+    cluster
+}
+
+#[test]
+fn a_short_follower_takes_entries_only_as_it_applies_them() {
+    let mut cluster = led_by_first();
+    let last = |it: &Cluster, store| it.raft(store).status(RegionId(1)).unwrap().last.index.0;
+    let before = last(&cluster, 3);
+    let measure = |cluster: &mut Cluster, unapplied_bytes| {
+        let disk = Some((DISK_BYTES, disk_reserve(DISK_BYTES)));
+        let report = RoomReport { disk, unapplied_bytes, log_is_full: false };
+        cluster.node(3).report(Report::Room(report));
+        cluster.ticks(5);
+    };
+    measure(&mut cluster, 0);
+    for _ in 0..20 {
+        cluster.ask(1, large_append());
+        cluster.tick();
+    }
+    assert_eq!((last(&cluster, 1), last(&cluster, 3)), (before + 20, before + 8));
+    measure(&mut cluster, 800_000);
+    assert_eq!(last(&cluster, 3), before + 8);
+    (0..2).for_each(|_| measure(&mut cluster, 0));
+    assert_eq!(last(&cluster, 3), before + 20);
+}
+
+/// A full leader refuses even deletes.
+#[test]
+fn a_short_leader_does_not_hand_over_to_a_full_store() {
+    for (full, other) in [(2, 3), (3, 2)] {
+        let mut cluster = led_by_first();
+        let report = RoomReport { disk: None, unapplied_bytes: 0, log_is_full: true };
+        cluster.node(full).report(Report::Room(report));
+        for tick in 1..=5 {
+            cluster.node(full).set_time(proto::outcome::Time(100 * tick));
+            cluster.tick();
+        }
+        let disk = Some((DISK_BYTES, disk_reserve(DISK_BYTES) / 2));
+        cluster.node(1).report(Report::Room(RoomReport { disk, log_is_full: false, ..report }));
+        cluster.ticks(5);
+        assert_eq!((cluster.leader(1), cluster.raft(full).is_leader(RegionId(1))), (other, false));
+        let term = cluster.raft(1).status(RegionId(1)).unwrap().term;
+        assert_eq!(term.0, led_by_first().raft(1).status(RegionId(1)).unwrap().term.0 + 1);
+    }
 }

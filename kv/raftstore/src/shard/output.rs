@@ -167,6 +167,7 @@ impl<M: StateMachine> Shard<'_, M> {
             true => self.release_held(peer),
             false => {
                 peer.outgoing.clear();
+                peer.drop_source();
                 peer.repairing.clear();
                 peer.comparison = None;
             }

@@ -20,6 +20,10 @@ pub(crate) struct Incoming {
     cut: Option<CutPair>,
     /// Ticks since the last new chunk.
     pub(crate) silent_ticks: u32,
+    /// Bytes of the chunks that have found room.
+    pub(crate) bytes: u64,
+    /// Whether the next one has found none.
+    pub(crate) lacks_room: bool,
 }
 
 /// Result of receiving a chunk.
@@ -64,6 +68,8 @@ impl Incoming {
             crc: 0,
             cut: None,
             silent_ticks: 0,
+            bytes: 0,
+            lacks_room: false,
         })
     }
 

@@ -110,8 +110,10 @@ impl<M: StateMachine> Store<M> {
             let portions = take(&mut self.log.portions);
             let promises = take(&mut self.log.promises);
             let tasks = take(&mut self.after_write);
-            self.writes.push_back(Write { number: self.number, portions, promises, tasks });
+            let (number, received_before) = (self.number, self.quota.given_out);
+            self.writes.push_back(Write { number, received_before, portions, promises, tasks });
         }
+        self.quota.given_out = self.quota.taken;
         if self.links.is_on() {
             let peers = &self.peers;
             let follows = |region| peers.get(&region).is_some_and(|peer| !peer.node.is_leader());

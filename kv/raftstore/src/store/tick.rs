@@ -138,6 +138,8 @@ fn tick_snapshots<M: StateMachine>(
         mark!("a snapshot is given up by its sender");
         metrics.snapshots_given_up += 1;
         peer.outgoing.remove(&to);
+        // A receiver without room would otherwise keep one view open, and old data on this disk, for ever.
+        peer.drop_source();
         peer.node.report_snapshot(to, false);
     }
     if let Some(incoming) = &mut peer.incoming {

@@ -74,13 +74,15 @@ impl SlowDisk {
         self.applying = None;
     }
 
-    /// Takes a sample if one is due, and transfers regions. A write that waits for space is not the disk's delay.
+    /// Takes a sample if one is due, and transfers regions. A write that waits for space is not the disk's delay, but a
+    /// store that cannot write is no successor either.
     pub(super) fn tick<R>(&mut self, parts: &mut Parts<'_, R>, is_full: bool) {
         if parts.now.time.0 >= self.sampled_at.0.saturating_add(SAMPLE_MS) {
             self.sampled_at = parts.now.time;
             let is_delayed = self.sample(parts.shards.regions().oldest_write());
             self.rate(is_delayed && !is_full);
-            parts.shards.regions_mut().announce_slow(self.is_slow || self.score >= SUSPECT);
+            let is_unfit = is_full || self.is_slow || self.score >= SUSPECT;
+            parts.shards.regions_mut().announce_slow(is_unfit);
         }
         match self.is_slow && self.prompt < PROMPT_SAMPLES {
             true => self.lead_elsewhere(parts),

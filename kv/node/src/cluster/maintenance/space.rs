@@ -1,5 +1,6 @@
 //! Acts on the policy of [`Room`], and purges the log: [`Space`].
 
+use engine::Engine;
 use mark::mark;
 use proto::outcome::RequestError;
 use wal::GroupId;
@@ -22,11 +23,13 @@ pub(super) struct Space {
     /// Bytes written to the log since then.
     unpurged_bytes: u64,
     is_purging: bool,
+    /// Bytes received from leaders when the oldest measurement in flight began.
+    received_bytes: Option<u64>,
 }
 
 impl Space {
     pub(super) fn new(room: Room) -> Space {
-        Space { room, compactions: 0, unpurged_bytes: 0, is_purging: false }
+        Space { room, compactions: 0, unpurged_bytes: 0, is_purging: false, received_bytes: None }
     }
 
     pub(super) fn room(&self) -> &Room {
@@ -40,7 +43,8 @@ impl Space {
     /// Measures the disk periodically, reacts to a shortage, and purges the log when that is due.
     pub(super) fn tick<R>(&mut self, parts: &mut Parts<'_, R>) {
         let now = parts.now.ticks;
-        if now.is_multiple_of(MEASURE_TICKS) || self.room.is_overbooked() {
+        let is_awaited = self.room.is_overbooked() || parts.shards.regions().refuses_entries();
+        if now.is_multiple_of(MEASURE_TICKS) || is_awaited {
             self.measure(parts);
         }
         parts.out.retry_tasks |= self.room.is_retry_due(now);
@@ -48,25 +52,44 @@ impl Space {
         if self.room.shortage().is_some() {
             self.lead_elsewhere(parts);
         }
-        let compactions = parts.shards.regions().compactions();
-        let is_due = compactions != self.compactions
-            || now.is_multiple_of(PURGE_TICKS)
-            || self.unpurged_bytes >= self.purge_bytes();
-        if is_due && !self.is_purging {
-            (self.compactions, self.unpurged_bytes, self.is_purging) = (compactions, 0, true);
-            parts.out.work.push(Work::Purge);
+        // On a short disk, a purge also gives back the files that the log keeps for reuse.
+        let period = if self.room.shortage().is_some() { MEASURE_TICKS } else { PURGE_TICKS };
+        if now.is_multiple_of(period)
+            || parts.shards.regions().compactions() != self.compactions
+            || self.unpurged_bytes >= self.purge_bytes()
+        {
+            self.purge(parts);
         }
     }
 
+    /// Records a write to the log. On a small disk, a fast client writes several segments within one tick.
     pub(super) fn logged<R>(&mut self, parts: &mut Parts<'_, R>, bytes: u64) {
         self.unpurged_bytes += bytes;
+        if self.unpurged_bytes >= self.purge_bytes() {
+            self.purge(parts);
+        }
         if self.room.logged(bytes) {
             self.measure(parts);
         }
     }
 
-    pub(super) fn measured<R>(&mut self, parts: &mut Parts<'_, R>, report: RoomReport) {
+    /// Records a measurement, and limits what the store takes from leaders until the next one.
+    pub(super) fn measured<R>(
+        &mut self,
+        parts: &mut Parts<'_, R>,
+        report: RoomReport,
+        engine: &dyn Engine,
+    ) {
         self.room.measured(report);
+        let regions = parts.shards.regions_mut();
+        let before = self.received_bytes.take().unwrap_or(regions.received_bytes());
+        let mut intake = self.room.intake(report, before);
+        // The engine may have to count, and on a disk with plenty of room the answer decides nothing.
+        if report.disk.is_some_and(|(total, free)| free < total / 4 * 3) {
+            let stats = engine.stats();
+            intake.data_bytes = stats.disk_bytes.saturating_sub(stats.dead_bytes);
+        }
+        regions.limit_intake(intake);
         self.react(parts);
     }
 
@@ -87,8 +110,18 @@ impl Space {
         }
     }
 
+    /// Begins a purge, unless one is under way.
+    fn purge<R>(&mut self, parts: &mut Parts<'_, R>) {
+        if !self.is_purging {
+            let compactions = parts.shards.regions().compactions();
+            (self.compactions, self.unpurged_bytes, self.is_purging) = (compactions, 0, true);
+            parts.out.work.push(Work::Purge);
+        }
+    }
+
     fn measure<R>(&mut self, parts: &mut Parts<'_, R>) {
         self.room.measures(parts.shards.proposed_bytes());
+        self.received_bytes.get_or_insert(parts.shards.regions().received_bytes());
         parts.out.work.push(Work::MeasureRoom);
     }
 
