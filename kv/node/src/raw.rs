@@ -25,6 +25,7 @@ pub(crate) mod hold;
 mod integer;
 pub(crate) mod machine;
 pub(crate) mod measure;
+pub(crate) mod need;
 pub(crate) mod overlay;
 pub(crate) mod read;
 pub(crate) mod read_ahead;

@@ -85,6 +85,11 @@ pub trait StateMachine: Debug + Send + 'static {
     ) {
     }
 
+    /// Whether a command may take lasting space. A follower that has none left still takes the others.
+    fn adds_data(_command: &Bytes) -> bool {
+        true
+    }
+
     /// Whether the writes of a key are reported in [`Applied::key_hashes`](crate::Applied::key_hashes).
     fn reports(_key: &[u8]) -> bool {
         true

@@ -8,6 +8,7 @@ mod deliver;
 mod feedback;
 mod gone;
 mod hibernate;
+mod intake;
 mod link;
 mod log_reads;
 mod merge;

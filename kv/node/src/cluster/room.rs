@@ -18,9 +18,8 @@
 //! A cluster must not fill its own disks: a committed entry that finds no room holds up the removals behind it. So
 //! a leader counts the writes that the last measurement has not seen, and lets further ones wait for the next
 //! measurement if these may have used up the space above the reserve. A follower takes only the entries and snapshots that
-//! the last measurement found room for. Below the reserve it takes a few entries at a time, as it applies them.
-
-mod need;
+//! the last measurement found room for. Below the reserve it takes a few entries at a time, as it applies them, and
+//! halfway to the engine's margin it stops taking those that add data.
 
 use std::collections::BTreeMap;
 
@@ -29,8 +28,8 @@ use proto::peer::RegionId;
 use raftstore::Intake;
 
 use crate::raw::command::Chunk;
+use crate::raw::need::Need;
 use crate::ready::RoomReport;
-use need::Need;
 
 /// Ticks between two measurements.
 pub(super) const MEASURE_TICKS: u64 = 10;
@@ -164,10 +163,9 @@ impl Room {
         let trickle = (2 * self.unmeasured_bytes_max).saturating_sub(report.unapplied_bytes);
         let entries = if report.log_is_full { 0 } else { trickle.max(spare / 2) };
         intake.entries_until = before.saturating_add(entries);
-        // Like locks, chunks borrow from the reserve and go again.
-        intake.snapshots_until = before.saturating_add(self.lock_loan_bytes);
-        intake.small_snapshot_bytes =
-            if self.lacks() == Some(Shortage::Full) { 0 } else { trickle / 2 };
+        // Other leaders may fill the reserve as far as locks may. Chunks go again, like the steps that remove locks.
+        intake.growth_until = before.saturating_add(self.lock_loan_bytes);
+        intake.staging_until = before.saturating_add(self.loan_bytes);
         intake
     }
 

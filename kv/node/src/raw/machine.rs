@@ -25,6 +25,7 @@ use super::format::{
     split_held,
 };
 use super::hold::steps::count_held;
+use super::need::Need;
 use super::read::Source;
 use super::read_ahead::ReadAhead;
 use super::receipts::Receipts;
@@ -125,6 +126,12 @@ impl StateMachine for RawMachine {
             decode_chunk(&command)
         });
         self.read_ahead.prepare((engine, self.may_expire), bytes, chunks);
+    }
+
+    fn adds_data(command: &Bytes) -> bool {
+        let mut command = command.clone();
+        Ticket::detach(&mut command);
+        decode_chunk(&command).is_some_and(|chunk| Need::of(&chunk) == Need::Lasting)
     }
 
     /// Only raw keys are looked at. The keys of a large transaction would displace them.

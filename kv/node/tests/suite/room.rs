@@ -6,7 +6,7 @@ use proto::txn::{self, CommitMode, Op, Prewrite, Timestamp};
 use raft::ReadMode;
 use tinykv_node::{Chunk, Report, RoomReport, Write, disk_reserve};
 
-use crate::cluster::{Cluster, STORES};
+use crate::cluster::{Cluster, STORES, key};
 use crate::trials::{World, commit, in_memory, lock, status};
 
 const DISK_BYTES: u64 = 30 << 20;
@@ -129,7 +129,7 @@ fn a_short_follower_takes_entries_only_as_it_applies_them() {
     let last = |it: &Cluster, store| it.raft(store).status(RegionId(1)).unwrap().last.index.0;
     let before = last(&cluster, 3);
     let measure = |cluster: &mut Cluster, unapplied_bytes| {
-        let disk = Some((DISK_BYTES, disk_reserve(DISK_BYTES)));
+        let disk = Some((DISK_BYTES, disk_reserve(DISK_BYTES) + unapplied_bytes));
         let report = RoomReport { disk, unapplied_bytes, log_is_full: false };
         cluster.node(3).report(Report::Room(report));
         cluster.ticks(5);
@@ -164,4 +164,23 @@ fn a_short_leader_does_not_hand_over_to_a_full_store() {
         let term = cluster.raft(1).status(RegionId(1)).unwrap().term;
         assert_eq!(term.0, led_by_first().raft(1).status(RegionId(1)).unwrap().term.0 + 1);
     }
+}
+
+/// The put would stall its applier, and the delete would wait behind it for ever.
+#[test]
+fn a_follower_without_room_lags_where_data_is_added_and_goes_on_deleting() {
+    let mut cluster = Cluster::open(2, ReadMode::Quorum, None);
+    cluster.link(&STORES);
+    cluster.ticks(40);
+    let disk = Some((DISK_BYTES, disk_reserve(DISK_BYTES) / 2));
+    let report = RoomReport { disk, unapplied_bytes: 0, log_is_full: false };
+    cluster.node(3).report(Report::Room(report));
+    cluster.ticks(10);
+    let append = Write::Append { cf: Cf::Default, key: key(1).into(), tail: "v".into() };
+    let delete = Write::Delete { cf: Cf::Default, keys: vec![key(2).into()] };
+    let calls = [append, delete].map(|write| cluster.ask(1, Chunk::from(vec![write.into()])));
+    cluster.ticks(30);
+    assert!(calls.iter().all(|call| cluster.answers[call].is_ok()));
+    let last = |store, region| cluster.raft(store).status(RegionId(region)).unwrap().last.index.0;
+    assert_eq!([1, 2].map(|region| last(1, region) - last(3, region)), [1, 0]);
 }

@@ -9,7 +9,6 @@ use crate::format::LocalState;
 use crate::machine::StateMachine;
 use crate::open;
 use crate::peer::Peer;
-use crate::quota::Intake;
 use crate::repair::Repair;
 use crate::shard::{Input, is_routine};
 use crate::snapshot::{ChunkVerdict, Incoming};
@@ -27,38 +26,14 @@ enum Receiving {
 impl<M: StateMachine> Store<M> {
     /// Handles a message from a peer. A stale, misdirected or invalid message changes nothing.
     pub fn step(&mut self, message: PeerMessage) {
-        if let PeerBody::Raft(Message { body: Body::Append { entries, .. }, .. }) = &message.body {
-            if !self.stall.admits(self.oldest_write(), || message.size_bytes()) {
-                return;
-            }
-            if !self.quota.admits_entries(entries) {
-                mark!("a follower has no room for more entries");
-                return;
-            }
+        if !self.admits_append(&message) {
+            return;
         }
         if is_routine(&message) {
             return self.input(Input::Message(message));
         }
         self.take_inputs_of(message.region);
         self.step_in_store(message);
-    }
-
-    /// Returns the bytes of entries and snapshots that were taken from leaders since the start, without those that are still on
-    /// their way to the log. A measurement of the disk and of the applier's queue sees all of them.
-    #[must_use]
-    pub fn received_bytes(&self) -> u64 {
-        self.writes.front().map_or(self.quota.given_out, |write| write.received_before)
-    }
-
-    /// Limits what is taken from leaders, until the next call.
-    pub fn limit_intake(&mut self, limits: Intake) {
-        self.quota.limits = limits;
-    }
-
-    /// Whether the [limit](Store::limit_intake) for entries is reached.
-    #[must_use]
-    pub fn refuses_entries(&self) -> bool {
-        self.quota.is_spent()
     }
 
     /// Handles a message that no shard can handle alone.
@@ -290,23 +265,6 @@ impl<M: StateMachine> Store<M> {
             self.snapshot_arrived(region, *message);
         }
         Some(())
-    }
-
-    /// Whether there is room for a chunk of the snapshot that a region is receiving. Only the next one takes any.
-    fn has_room_for(&mut self, region: RegionId, chunk: &SnapshotChunk) -> Option<bool> {
-        let regions = self.regions().len().max(1);
-        let peer = self.peers.get_mut(&region)?;
-        let one_of = peer.is_initialised().then_some(regions);
-        let incoming = peer.incoming.as_mut()?;
-        if chunk.number != incoming.next {
-            // An answer to a later one would make the sender repeat them at every tick, and never give up.
-            return Some(chunk.number < incoming.next || !incoming.lacks_room);
-        }
-        let bytes = chunk.data.len() as u64;
-        let fits = self.quota.admits_chunk(incoming.bytes, bytes, one_of);
-        incoming.lacks_room = !fits;
-        incoming.bytes += if fits { bytes } else { 0 };
-        Some(fits)
     }
 
     /// Begins to receive a snapshot. Returns `None` if the chunk is invalid.

@@ -51,7 +51,10 @@ impl<M: StateMachine> Store<M> {
             match done {
                 Done::Applied(applied) if applied.changes_region() => self.changes_applied(applied),
                 Done::Applied(applied) => self.input(Input::Applied(applied)),
-                Done::Installed(meta) => self.installed(&meta),
+                Done::Installed(meta) => {
+                    self.quota.forget(meta.state.region.id);
+                    self.installed(&meta);
+                }
                 Done::Damaged(region, reason) => {
                     self.begin_repair(region, Damage::Blocking, reason);
                 }

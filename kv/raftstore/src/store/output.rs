@@ -110,10 +110,10 @@ impl<M: StateMachine> Store<M> {
             let portions = take(&mut self.log.portions);
             let promises = take(&mut self.log.promises);
             let tasks = take(&mut self.after_write);
-            let (number, received_before) = (self.number, self.quota.given_out);
+            let (number, received_before) = (self.number, self.quota.given_out());
             self.writes.push_back(Write { number, received_before, portions, promises, tasks });
         }
-        self.quota.given_out = self.quota.taken;
+        self.quota.give_out();
         if self.links.is_on() {
             let peers = &self.peers;
             let follows = |region| peers.get(&region).is_some_and(|peer| !peer.node.is_leader());
@@ -143,6 +143,7 @@ impl<M: StateMachine> Store<M> {
 
     /// Fails all requests of a removed peer.
     pub(super) fn give_up_all(&mut self, peer: &mut Peer<M::Local>) {
+        self.quota.forget(peer.region.id);
         let mut failed = Vec::new();
         let gone = RegionError::RegionNotFound { region: peer.region.id };
         peer.proposals.give_up(&gone, "the peer was removed", &mut failed);

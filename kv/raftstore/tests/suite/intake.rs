@@ -6,7 +6,7 @@ use raftstore_testkit::{Net, REGION};
 use tinykv_raftstore::Intake;
 
 /// The size of a value.
-const BYTES: u64 = 1000;
+const BYTES: u64 = 10_000;
 
 fn write(net: &mut Net, count: u64) {
     (0..count).for_each(|key| net.propose(1, &format!("{key}+{}", ".".repeat(BYTES as usize))));
@@ -34,7 +34,7 @@ fn answers_append(message: &Message) -> bool {
 /// Returns stores of which the third needs a snapshot of 20 values.
 fn behind() -> Net {
     let mut net = Net::new(3, |config| {
-        (config.log_entries_max, config.chunk_bytes, config.snapshot_ticks) = (4, 1000, 20);
+        (config.log_entries_max, config.chunk_bytes, config.snapshot_ticks) = (4, 10_000, 20);
     });
     net.hold(|message| message.to.store.0 == 3);
     write(&mut net, 20);
@@ -65,14 +65,13 @@ fn entries_beyond_the_limit_come_again_once_it_is_raised() {
 
 #[test]
 fn a_snapshot_is_taken_only_if_its_installation_fits_too() {
-    // Room, data of the store with the chunks, and the size of a small snapshot, all in values.
-    let cases =
-        [((50, 0, 0), 1), ((30, 0, 0), 0), ((30, 45, 0), 1), ((15, 45, 0), 0), ((0, 0, 25), 1)];
-    for ((room, data, small), installed) in cases {
+    // Room for growth and for staging, and the data of the store with the chunks, all in values.
+    let cases = [((50, 50, 0), 1), ((30, 50, 0), 0), ((0, 30, 45), 1), ((0, 15, 45), 0)];
+    for ((room, staging, data), installed) in cases {
         let mut net = behind();
         limit(&mut net, |intake, received| {
-            intake.snapshots_until = received + room * BYTES;
-            (intake.data_bytes, intake.small_snapshot_bytes) = (data * BYTES, small * BYTES);
+            intake.growth_until = received + room * BYTES;
+            (intake.staging_until, intake.data_bytes) = (received + staging * BYTES, data * BYTES);
         });
         run(&mut net, 15);
         assert_eq!(net.host(3).store.metrics().snapshots_installed, installed, "{room} {data}");
@@ -83,7 +82,7 @@ fn a_snapshot_is_taken_only_if_its_installation_fits_too() {
 #[test]
 fn a_snapshot_that_was_given_up_is_not_offered_again() {
     let mut net = behind();
-    limit(&mut net, |intake, _| intake.snapshots_until = 0);
+    limit(&mut net, |intake, _| (intake.growth_until, intake.staging_until) = (0, 0));
     run(&mut net, 10);
     net.propose(1, "later+1");
     run(&mut net, 60);
@@ -92,4 +91,34 @@ fn a_snapshot_that_was_given_up_is_not_offered_again() {
     run(&mut net, 30);
     let last = net.host(1).status(REGION).last;
     assert_eq!(net.host(3).status(REGION).truncated, last);
+}
+
+#[test]
+fn a_follower_without_room_for_growth_takes_entries_only_if_they_need_it() {
+    let mut net = Net::new(3, |_| {});
+    limit(&mut net, |intake, _| intake.growth_until = 0);
+    write(&mut net, 3);
+    run(&mut net, 30);
+    assert_eq!((lag(&mut net), net.host(3).store.is_starved()), (3, true));
+    limit(&mut net, |_, _| {});
+    run(&mut net, 10);
+    assert_eq!((lag(&mut net), net.host(3).store.is_starved()), (0, false));
+
+    limit(&mut net, |intake, _| intake.growth_until = 0);
+    net.hold(|message| message.to.store.0 == 2);
+    write(&mut net, 3);
+    run(&mut net, 9);
+    let status = net.host(1).status(REGION);
+    assert_eq!(status.applied, status.last);
+}
+
+#[test]
+fn a_starved_follower_catches_up_by_a_snapshot_that_fits() {
+    let mut net = Net::new(3, |_| {});
+    limit(&mut net, |intake, _| intake.growth_until = 0);
+    write(&mut net, 3);
+    run(&mut net, 290);
+    assert_eq!(lag(&mut net), 3);
+    run(&mut net, 30);
+    assert_eq!((lag(&mut net), net.host(3).store.is_starved()), (0, false));
 }

@@ -81,8 +81,9 @@ impl SlowDisk {
             self.sampled_at = parts.now.time;
             let is_delayed = self.sample(parts.shards.regions().oldest_write());
             self.rate(is_delayed && !is_full);
-            let is_unfit = is_full || self.is_slow || self.score >= SUSPECT;
-            parts.shards.regions_mut().announce_slow(is_unfit);
+            let regions = parts.shards.regions_mut();
+            let lacks_room = is_full || regions.is_starved();
+            regions.announce_slow(lacks_room || self.is_slow || self.score >= SUSPECT);
         }
         match self.is_slow && self.prompt < PROMPT_SAMPLES {
             true => self.lead_elsewhere(parts),

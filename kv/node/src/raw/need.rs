@@ -2,11 +2,11 @@
 
 use proto::txn::{Op, Write as Step};
 
-use crate::raw::command::{Chunk, Command, Write};
+use super::command::{Chunk, Command, Write};
 
 /// The kind of a write, from the least demanding to the most.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Need {
+pub(crate) enum Need {
     /// It only removes.
     Nothing,
     /// It ends a transaction, whose locks would otherwise stop reads and garbage collection.
@@ -18,7 +18,7 @@ pub(super) enum Need {
 }
 
 impl Need {
-    pub(super) fn of(chunk: &Chunk) -> Need {
+    pub(crate) fn of(chunk: &Chunk) -> Need {
         chunk.commands.iter().map(Need::of_command).max().unwrap_or(Need::Nothing)
     }
 
