@@ -49,6 +49,7 @@ mod error;
 mod gaps;
 mod keys;
 mod lock;
+mod long_values;
 mod lookups;
 mod mvcc;
 mod read;

@@ -12,6 +12,7 @@ use proto::txn::{KeyError, Read, ReadPoint, RecordKind, Response, Timestamp};
 
 use crate::keys::{TIMESTAMP_BYTES, invalid, range_of, user_key};
 use crate::lock::Lock;
+use crate::long_values::LongValues;
 use crate::record::Record;
 use crate::versions::{Run, STEPS_MAX, deciding};
 use crate::visibility::{Meeting, meet};
@@ -26,6 +27,7 @@ const RECORDS_PER_RANGE: usize = 4;
 struct Pass<'a> {
     view: &'a dyn View,
     reducer: &'a mut dyn Reducer,
+    long_values: LongValues<'a>,
     ts: Timestamp,
     /// Number of further records after which the pass ends with the next key.
     records_left: usize,
@@ -69,8 +71,10 @@ pub fn reduce(
             next = Some(start.clone());
             break;
         }
-        let mut pass = Pass::new(view, reducer, point.ts, records_left);
-        pass.run(range_of(start, end.as_deref()), direction)?;
+        let range = range_of(start, end.as_deref());
+        let long_values = LongValues::new(view, range.clone(), direction);
+        let mut pass = Pass::new(view, reducer, long_values, point.ts, records_left);
+        pass.run(range, direction)?;
         records_left = pass.records_left.saturating_sub(RECORDS_PER_RANGE);
         let last = pass.last.as_deref().map(user_key).transpose()?;
         next = last.map(|key| if *reverse { key } else { [&key, &[0][..]].concat().into() });
@@ -126,6 +130,7 @@ impl<'a> Pass<'a> {
     fn new(
         view: &'a dyn View,
         reducer: &'a mut dyn Reducer,
+        long_values: LongValues<'a>,
         ts: Timestamp,
         records_left: usize,
     ) -> Self {
@@ -133,6 +138,7 @@ impl<'a> Pass<'a> {
         Pass {
             view,
             reducer,
+            long_values,
             ts,
             records_left,
             run,
@@ -211,6 +217,7 @@ impl<'a> Pass<'a> {
         let takes_more = match Record::parse(record) {
             Some((_, Some(value))) => self.reducer.add(key, value),
             Some((Record { kind: RecordKind::Put, start_ts, .. }, None)) => {
+                self.long_values.reach(key);
                 let version = [key, &(!start_ts.0).to_be_bytes()].concat();
                 let value: Option<Bytes> = self.view.get(Cf::Default, &version)?;
                 self.reducer.add(key, &value.ok_or_else(|| invalid("a record without its value"))?)

@@ -9,6 +9,7 @@ use proto::txn::{KeyError, Read, ReadPoint, RecordKind, Response, Timestamp};
 use crate::error::{Error, Result};
 use crate::keys::{invalid, range_of, split_version, user_key};
 use crate::lock::Lock;
+use crate::long_values::LongValues;
 use crate::mvcc::Reader;
 use crate::record::Record;
 use crate::versions::{record_keys, records};
@@ -27,6 +28,8 @@ struct Cursor<'a> {
     records: Peekable<Pairs<'a>>,
     direction: Direction,
     windows: Windows<'a>,
+    /// `None` if the scan returns only keys.
+    long_values: Option<LongValues<'a>>,
 }
 
 /// Divides a range into windows with a bounded number of records, in which locks are looked for one after the other.
@@ -75,14 +78,16 @@ struct Found {
 }
 
 impl<'a> Cursor<'a> {
-    /// Begins a pass at a timestamp over a range of encoded keys, of which about `limit` will be taken.
+    /// Begins a pass at a timestamp over a range of encoded keys, of which about `limit` will be taken, with their values unless
+    /// `keys_only`.
     fn new(
         view: &'a dyn View,
         range: Range,
         direction: Direction,
         ts: Timestamp,
-        limit: u32,
+        (limit, keys_only): (u32, bool),
     ) -> Cursor<'a> {
+        let long_values = (!keys_only).then(|| LongValues::new(view, range.clone(), direction));
         let records = records(view, range.clone(), direction, ts).peekable();
         let ahead = record_keys(view, range.clone(), direction);
         let windows = Windows {
@@ -92,13 +97,22 @@ impl<'a> Cursor<'a> {
             records: 1 + limit.min(WINDOW_RECORDS) as usize,
         };
         let none: Pairs<'a> = Box::new(std::iter::empty());
-        Cursor { locks: none.peekable(), records, direction, windows }
+        Cursor { locks: none.peekable(), records, direction, windows, long_values }
     }
 
     /// Returns the encoded key that comes next.
     fn peek(&mut self) -> engine::Result<Option<Bytes>> {
         let record = match self.records.peek() {
-            Some(Ok((key, _))) => Some(split_version(key)?.0),
+            Some(Ok((key, record))) => {
+                let key = split_version(key)?.0;
+                if let Some(long_values) = &mut self.long_values
+                    && let Some((Record { kind: RecordKind::Put, .. }, None)) =
+                        Record::parse(record)
+                {
+                    long_values.reach(&key);
+                }
+                Some(key)
+            }
             Some(Err(_)) => return self.records.next().transpose().map(|_| None),
             None => None,
         };
@@ -173,7 +187,7 @@ pub(crate) fn scan(reader: Reader<'_>, read: &Read) -> Result<Response> {
     };
     let direction = if *reverse { Direction::Backward } else { Direction::Forward };
     let range = range_of(start, end.as_deref());
-    let mut cursor = Cursor::new(reader.view, range, direction, point.ts, *limit);
+    let mut cursor = Cursor::new(reader.view, range, direction, point.ts, (*limit, *keys_only));
     let (mut pairs, mut locks, mut bytes, mut next) = (Vec::new(), Vec::new(), 0, None);
     while let Some(encoded) = cursor.peek()? {
         let key = user_key(&encoded)?;

@@ -86,6 +86,10 @@ fn call(words: &[&[u8]]) -> Command {
 }
 
 fn commit_all(start_ts: u64) -> Command {
+    commit_values(start_ts, value)
+}
+
+fn commit_values(start_ts: u64, value: fn(&Bytes) -> Bytes) -> Command {
     let put = |key| Mutation { op: Op::Put(value(&key)), key, is_locked: false, assertion: None };
     let (mutations, primary) = (keys().into_iter().map(put).collect(), keys().remove(0));
     let (start_ts, mode) = (Timestamp(start_ts), CommitMode::OnePhase);
@@ -201,4 +205,29 @@ fn the_reads_of_keys_in_several_regions_overlap() {
     let (read, waits, reads) = from_disk(&engines, || run(get.into(), true));
     assert_eq!(read, [Response::Values(values)]);
     assert!(waits <= WAITS_MAX && reads >= KEYS as u64 / 2, "{waits} waits for {reads} reads");
+}
+
+#[test]
+fn the_reads_of_a_scan_over_long_values_overlap() {
+    let mut store = Store::new(cold_bitcask(), Time(1000));
+    let engine = Arc::clone(&store.engine);
+    for start_ts in [10, 20] {
+        store.run(commit_values(start_ts, |key| key.repeat(8).into()));
+    }
+    for (reverse, limit, keys_only) in
+        [(false, 200, false), (true, 200, false), (false, 1, false), (false, 200, true)]
+    {
+        let point = ReadPoint::at(Timestamp(30));
+        let scan =
+            txn::Read::Scan { start: Bytes::new(), end: None, limit, reverse, keys_only, point };
+        let run = || store.run(scan);
+        let (response, waits, reads) = from_disk(&[Arc::clone(&engine)], run);
+        let Response::Txn(response) = response else { panic!("{response:?}") };
+        let txn::Response::Pairs { pairs, .. } = *response else { panic!("{response:?}") };
+        assert_eq!(pairs.len(), limit as usize);
+        assert!(keys_only || pairs.iter().all(|(key, value)| key.repeat(8) == *value));
+        // Only the newest values are read, beside the records of both versions.
+        let reads_max = u64::from(limit) * if keys_only { 2 } else { 3 } + 10;
+        assert!(waits <= 2 * WAITS_MAX && reads <= reads_max, "{waits} waits for {reads} reads");
+    }
 }

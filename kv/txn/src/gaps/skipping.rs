@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use engine::gaps::{Gap, GapMap};
-use engine::{Cf, Direction, Entries, Lookup, Pairs, Range, Result, View, Visitor, Walk};
+use engine::{Cf, Direction, Entries, Lookup, Pairs, Range, Result, Sizes, View, Visitor, Walk};
 use parking_lot::Mutex;
 use proto::txn::Timestamp;
 
@@ -66,6 +66,11 @@ impl View for Skipping {
     fn keys(&self, cf: Cf, range: Range, direction: Direction) -> Entries<'_> {
         let parts = self.parts(cf, range, direction);
         Box::new(parts.flat_map(move |part| self.view.keys(cf, part, direction)))
+    }
+
+    fn indexed_sizes(&self, cf: Cf, range: Range, direction: Direction) -> Option<Sizes<'_>> {
+        // The other families have gaps.
+        self.view.indexed_sizes(cf, range, direction).filter(|_| cf == Cf::Default)
     }
 
     fn has_keys_in_memory(&self) -> bool {
