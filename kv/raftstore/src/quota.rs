@@ -85,8 +85,12 @@ impl Quota {
         self.taken >= self.limits.entries_until
     }
 
-    pub(crate) fn is_starved(&self) -> bool {
+    pub(crate) fn has_starved(&self) -> bool {
         !self.starved.is_empty()
+    }
+
+    pub(crate) fn is_starved(&self, region: RegionId) -> bool {
+        self.starved.contains_key(&region)
     }
 
     /// Records that a region has got a snapshot, or is gone.

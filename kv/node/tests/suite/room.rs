@@ -4,7 +4,7 @@ use engine::Cf;
 use proto::peer::RegionId;
 use proto::txn::{self, CommitMode, Op, Prewrite, Timestamp};
 use raft::ReadMode;
-use tinykv_node::{Chunk, Report, RoomReport, Write, disk_reserve};
+use tinykv_node::{Chunk, Read, Report, Response, RoomReport, Write, disk_reserve};
 
 use crate::cluster::{Cluster, STORES, key};
 use crate::trials::{World, commit, in_memory, lock, status};
@@ -183,4 +183,7 @@ fn a_follower_without_room_lags_where_data_is_added_and_goes_on_deleting() {
     assert!(calls.iter().all(|call| cluster.answers[call].is_ok()));
     let last = |store, region| cluster.raft(store).status(RegionId(region)).unwrap().last.index.0;
     assert_eq!([1, 2].map(|region| last(1, region) - last(3, region)), [1, 0]);
+    let get = Read::Get { cf: Cf::Default, key: key(1).into() };
+    let get = cluster.ask(3, Chunk::from(vec![get.into()]));
+    assert_eq!(cluster.answers[&get], Ok(vec![Response::Value(Some("v".into()))]), "at once");
 }

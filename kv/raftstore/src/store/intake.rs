@@ -30,8 +30,14 @@ impl<M: StateMachine> Store<M> {
 
     /// Whether a region lags because of [`Intake::growth_until`].
     #[must_use]
-    pub fn is_starved(&self) -> bool {
-        self.quota.is_starved()
+    pub fn is_starved(&self, region: RegionId) -> bool {
+        self.quota.is_starved(region)
+    }
+
+    /// Whether any region [is starved](Store::is_starved).
+    #[must_use]
+    pub fn has_starved_regions(&self) -> bool {
+        self.quota.has_starved()
     }
 
     /// Returns `false` for an append that is to be dropped.

@@ -99,10 +99,10 @@ fn a_follower_without_room_for_growth_takes_entries_only_if_they_need_it() {
     limit(&mut net, |intake, _| intake.growth_until = 0);
     write(&mut net, 3);
     run(&mut net, 30);
-    assert_eq!((lag(&mut net), net.host(3).store.is_starved()), (3, true));
+    assert_eq!((lag(&mut net), net.host(3).store.is_starved(REGION)), (3, true));
     limit(&mut net, |_, _| {});
     run(&mut net, 10);
-    assert_eq!((lag(&mut net), net.host(3).store.is_starved()), (0, false));
+    assert_eq!((lag(&mut net), net.host(3).store.is_starved(REGION)), (0, false));
 
     limit(&mut net, |intake, _| intake.growth_until = 0);
     net.hold(|message| message.to.store.0 == 2);
@@ -120,5 +120,5 @@ fn a_starved_follower_catches_up_by_a_snapshot_that_fits() {
     run(&mut net, 290);
     assert_eq!(lag(&mut net), 3);
     run(&mut net, 30);
-    assert_eq!((lag(&mut net), net.host(3).store.is_starved()), (0, false));
+    assert_eq!((lag(&mut net), net.host(3).store.is_starved(REGION)), (0, false));
 }

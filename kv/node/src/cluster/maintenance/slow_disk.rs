@@ -82,7 +82,7 @@ impl SlowDisk {
             let is_delayed = self.sample(parts.shards.regions().oldest_write());
             self.rate(is_delayed && !is_full);
             let regions = parts.shards.regions_mut();
-            let lacks_room = is_full || regions.is_starved();
+            let lacks_room = is_full || regions.has_starved_regions();
             regions.announce_slow(lacks_room || self.is_slow || self.score >= SUSPECT);
         }
         match self.is_slow && self.prompt < PROMPT_SAMPLES {

@@ -355,7 +355,9 @@ pub(super) fn serves_reads(
     region: RegionId,
 ) -> bool {
     topology.is_local(region)
-        && (!regions.is_data_damaged(region) && !admission.has_slow_disk
+        && (!regions.is_data_damaged(region)
+            && !regions.is_starved(region)
+            && !admission.has_slow_disk
             || regions.is_leader(region))
         && !admission.room.is_stalled()
         && !topology.is_lagging(regions, region)
