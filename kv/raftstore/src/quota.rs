@@ -59,13 +59,15 @@ pub(crate) struct Quota {
     /// The value of `taken` when the store last gave out its work.
     given_out: u64,
     limits: Intake,
+    /// The value of `taken` when they were set.
+    limited_at: u64,
     /// The starved regions, each with the tick since which it is, or at which it last asked for a snapshot.
     starved: BTreeMap<RegionId, u64>,
 }
 
 impl Quota {
     pub(crate) fn set_limits(&mut self, limits: Intake) {
-        self.limits = limits;
+        (self.limits, self.limited_at) = (limits, self.taken);
         if limits.growth_until.saturating_sub(self.taken) >= LITTLE_BYTES {
             self.starved.clear();
         }
@@ -135,7 +137,9 @@ impl Quota {
     pub(crate) fn admits_chunk(&mut self, staged: u64, bytes: u64, one_of: Option<usize>) -> bool {
         let Intake { growth_until, staging_until, data_bytes, .. } = self.limits;
         let replaced = one_of.map_or(0, |count| data_bytes.saturating_sub(staged) / count as u64);
-        let fits = match (staged + bytes).saturating_sub(replaced) {
+        // An engine that compresses may keep a snapshot in far less than its size.
+        let stored = staged.min(data_bytes.saturating_add(self.taken - self.limited_at)) + bytes;
+        let fits = match stored.saturating_sub(replaced) {
             _ if staged + bytes <= LITTLE_BYTES => true,
             0 => self.taken + bytes <= staging_until,
             growth => self.taken + bytes + growth <= growth_until,

@@ -59,9 +59,8 @@ impl<M: StateMachine> Store<M> {
         if !is_taken {
             mark!("a follower has no room for more entries");
             if self.quota.asks_for_snapshot(region, self.tick) {
-                self.out
-                    .messages
-                    .extend(peers.get(&region).and_then(|it| it.ask_for_snapshot(*commit)));
+                let ask = peers.get(&region).and_then(|it| it.ask_for_snapshot(*commit));
+                self.out.messages.extend(ask);
             }
         }
         is_taken

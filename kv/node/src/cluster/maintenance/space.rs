@@ -84,11 +84,14 @@ impl Space {
         let regions = parts.shards.regions_mut();
         let before = self.received_bytes.take().unwrap_or(regions.received_bytes());
         let mut intake = self.room.intake(report, before);
-        // The engine may have to count, and on a disk with plenty of room the answer decides nothing.
-        if report.disk.is_some_and(|(total, free)| free < total / 4 * 3) {
+        let (total, free) = self.room.disk();
+        // The engine may have to count, and on a disk with plenty of room any upper bound will do.
+        intake.data_bytes = if free < total / 4 * 3 {
             let stats = engine.stats();
-            intake.data_bytes = stats.disk_bytes.saturating_sub(stats.dead_bytes);
-        }
+            stats.disk_bytes.saturating_sub(stats.dead_bytes)
+        } else {
+            total.saturating_sub(free)
+        };
         regions.limit_intake(intake);
         self.react(parts);
     }
