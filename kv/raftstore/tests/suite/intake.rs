@@ -86,8 +86,11 @@ fn a_snapshot_that_was_given_up_is_not_offered_again() {
     limit(&mut net, |intake, _| (intake.growth_until, intake.staging_until) = (0, 0));
     run(&mut net, 10);
     net.propose(1, "later+1");
-    run(&mut net, 60);
-    assert!(net.host(1).store.metrics().snapshots_given_up > 0);
+    let given_up = (0..30).any(|_| {
+        run(&mut net, 1);
+        net.host(1).store.metrics().snapshots_given_up > 0
+    });
+    assert!(given_up);
     limit(&mut net, |_, _| {});
     run(&mut net, 30);
     let last = net.host(1).status(REGION).last;
