@@ -32,9 +32,9 @@ fn answers_append(message: &Message) -> bool {
 }
 
 /// Returns stores of which the third needs a snapshot of 20 values.
-fn behind(chunk_bytes: usize) -> Net {
+fn behind() -> Net {
     let mut net = Net::new(3, |config| {
-        (config.log_entries_max, config.chunk_bytes, config.snapshot_ticks) = (4, chunk_bytes, 20);
+        (config.log_entries_max, config.chunk_bytes, config.snapshot_ticks) = (4, 10_000, 20);
     });
     net.hold(|message| message.to.store.0 == 3);
     write(&mut net, 20);
@@ -68,7 +68,7 @@ fn a_snapshot_is_taken_only_if_its_installation_fits_too() {
     // Room for growth and for staging, and the data of the store with the chunks, all in values.
     let cases = [((50, 50, 0), 1), ((30, 50, 0), 0), ((0, 30, 45), 1), ((0, 15, 45), 0)];
     for ((room, staging, data), installed) in cases {
-        let mut net = behind(10_000);
+        let mut net = behind();
         limit(&mut net, |intake, received| {
             intake.growth_until = received + room * BYTES;
             (intake.staging_until, intake.data_bytes) = (received + staging * BYTES, data * BYTES);
@@ -81,17 +81,14 @@ fn a_snapshot_is_taken_only_if_its_installation_fits_too() {
 /// Its view would keep the leader's engine from freeing what is deleted.
 #[test]
 fn a_snapshot_that_was_given_up_is_not_offered_again() {
-    // Not even the first chunk fits, so the receiver never refuses one as out of order.
-    let mut net = behind(150_000);
-    limit(&mut net, |intake, _| (intake.growth_until, intake.staging_until) = (0, 0));
+    let mut net = behind();
+    net.hold(|message| matches!(message.body, PeerBody::Chunk(_)));
     run(&mut net, 10);
     net.propose(1, "later+1");
-    let given_up = (0..30).any(|_| {
-        run(&mut net, 1);
-        net.host(1).store.metrics().snapshots_given_up > 0
-    });
-    assert!(given_up);
-    limit(&mut net, |_, _| {});
+    run(&mut net, 30);
+    assert!(net.host(1).store.metrics().snapshots_given_up > 0);
+    net.held.clear();
+    net.hold(|_| false);
     run(&mut net, 30);
     let last = net.host(1).status(REGION).last;
     assert_eq!(net.host(3).status(REGION).truncated, last);
@@ -129,7 +126,7 @@ fn a_starved_follower_catches_up_by_a_snapshot_that_fits() {
 
 #[test]
 fn a_snapshot_larger_than_the_room_is_taken_if_the_engine_compresses_it() {
-    let mut net = behind(10_000);
+    let mut net = behind();
     for _ in 0..60 {
         // Each measurement finds the same room, and little data.
         limit(&mut net, |intake, received| {
