@@ -99,7 +99,7 @@ impl Maintenance {
         self.space.tick(parts);
         damage::tick(parts, &*self.engine);
         let shortage = self.room().shortage();
-        self.slow_disk.tick(parts, shortage == Some(Shortage::Full));
+        self.slow_disk.tick(parts, self.space.room());
         if shortage != Some(Shortage::Full) {
             self.sweeps.tick(parts);
         }

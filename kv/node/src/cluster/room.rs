@@ -40,6 +40,9 @@ pub(super) const RETRY_TICKS: u64 = 5;
 /// Ticks between transfers of a region's leadership: the previous target may be short of space too.
 pub(super) const TRANSFER_TICKS: u64 = 50;
 
+/// Ticks within which the scheduler has heard of a shortage, and stopped handing leaders to the store.
+const NEWS_TICKS: u64 = 50;
+
 /// Default reserve: these bytes, or this fraction of a small disk. The engine leaves less free, so that what
 /// was proposed before the shortage can be applied, even if the log grows by two segments meanwhile.
 const RESERVE_BYTES: u64 = 512 << 20;
@@ -268,6 +271,12 @@ impl Room {
         if let Some(short) = &mut self.short {
             short.transfers.insert(region, LastTransfer { turn, at, is_started });
         }
+    }
+
+    /// Whether other stores should not make this one a leader. A store that is merely low says so only at first: if all are,
+    /// they must still be told apart from a full one, which refuses even removals.
+    pub(super) fn declines_leaders(&self, now: u64) -> bool {
+        self.short.as_ref().is_some_and(|it| it.of == Shortage::Full || now < it.since + NEWS_TICKS)
     }
 
     /// Returns the present shortage.

@@ -1,7 +1,7 @@
 //! A store proposes, and takes from leaders, no more than its disk has room for.
 
 use engine::Cf;
-use proto::peer::RegionId;
+use proto::peer::{RegionId, StoreId};
 use proto::txn::{self, CommitMode, Op, Prewrite, Timestamp};
 use raft::ReadMode;
 use tinykv_node::{Chunk, Read, Report, Response, RoomReport, Write, disk_reserve};
@@ -186,4 +186,23 @@ fn a_follower_without_room_lags_where_data_is_added_and_goes_on_deleting() {
     let get = Read::Get { cf: Cf::Default, key: key(1).into() };
     let get = cluster.ask(3, Chunk::from(vec![get.into()]));
     assert_eq!(cluster.answers[&get], Ok(vec![Response::Value(Some("v".into()))]), "at once");
+}
+
+/// The scheduler would hand it regions until its next heartbeat, and it would refuse their writes.
+#[test]
+fn other_stores_hear_at_once_that_a_store_has_become_short() {
+    let mut cluster = led_by_first();
+    let disk = Some((DISK_BYTES, disk_reserve(DISK_BYTES) - 1));
+    cluster.node(3).report(Report::Room(RoomReport {
+        disk,
+        unapplied_bytes: 0,
+        log_is_full: false,
+    }));
+    for tick in 1..=60 {
+        cluster.node(3).set_time(proto::outcome::Time(100 * tick));
+        cluster.tick();
+        if [4, 45, 60].contains(&tick) {
+            assert_eq!(cluster.raft(1).is_prompt(StoreId(3)), tick == 60, "at tick {tick}");
+        }
+    }
 }

@@ -83,7 +83,7 @@ impl<M: StateMachine> Store<M> {
         }
     }
 
-    /// Sets whether the heartbeats of links say that this store's disk is slow, or takes no writes at all.
+    /// Sets whether the heartbeats of links say that this store's disk is slow, or lacks room.
     pub fn announce_slow(&mut self, is_slow: bool) {
         self.links.is_slow = is_slow;
     }

@@ -13,11 +13,12 @@
 use std::collections::VecDeque;
 
 use mark::mark;
-use proto::outcome::Time;
+use proto::outcome::{Shortage, Time};
 use proto::peer::{Peer, RegionId};
 
 use super::Parts;
 use crate::cluster::members::{led_regions, may_vote, successors};
+use crate::cluster::room::Room;
 use crate::cluster::shards::Regions;
 use crate::cluster::stores::Stores;
 
@@ -75,14 +76,15 @@ impl SlowDisk {
     }
 
     /// Takes a sample if one is due, and transfers regions. A write that waits for space is not the disk's delay, but a
-    /// store that cannot write is no successor either.
-    pub(super) fn tick<R>(&mut self, parts: &mut Parts<'_, R>, is_full: bool) {
+    /// store without room is no successor either.
+    pub(super) fn tick<R>(&mut self, parts: &mut Parts<'_, R>, room: &Room) {
         if parts.now.time.0 >= self.sampled_at.0.saturating_add(SAMPLE_MS) {
             self.sampled_at = parts.now.time;
             let is_delayed = self.sample(parts.shards.regions().oldest_write());
-            self.rate(is_delayed && !is_full);
+            self.rate(is_delayed && room.shortage() != Some(Shortage::Full));
             let regions = parts.shards.regions_mut();
-            let lacks_room = is_full || regions.has_starved_regions();
+            let lacks_room =
+                room.declines_leaders(parts.now.ticks) || regions.has_starved_regions();
             regions.announce_slow(lacks_room || self.is_slow || self.score >= SUSPECT);
         }
         match self.is_slow && self.prompt < PROMPT_SAMPLES {
