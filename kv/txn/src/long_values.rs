@@ -3,10 +3,9 @@
 //! A scan gets each of them by its key, and updates scatter them over the disk. Where the engine's index is in memory, the scan
 //! therefore starts the reads of the keys ahead of it. An engine with sorted files finds neighbours in one block anyway.
 
-use bytes::Bytes;
 use engine::{Cf, Direction, Lookup, Range, View};
 
-use crate::keys::{TIMESTAMP_BYTES, after_versions};
+use crate::versions::{beyond, key_of};
 
 /// Maximum number of reads that are started at once, and of their bytes.
 const READS_MAX: usize = 64;
@@ -49,10 +48,7 @@ impl<'a> LongValues<'a> {
 
     /// Starts reads, and returns the number of values after which to do so again; `None` if the engine has no use for it.
     fn look_ahead(&self, key: &[u8]) -> Option<usize> {
-        let rest = match self.direction {
-            Direction::Forward => Range { start: after_versions(key), end: self.range.end.clone() },
-            Direction::Backward => Range::new(self.range.start.clone(), key.to_vec()),
-        };
+        let rest = beyond(key, &self.range, self.direction);
         let versions = self.view.indexed_sizes(Cf::Default, rest, self.direction)?;
         let mut versions = versions.take(VERSIONS_MAX).map_while(Result::ok).peekable();
         let (mut count, mut bytes, mut is_cold) = (0, 0, false);
@@ -74,9 +70,4 @@ impl<'a> LongValues<'a> {
         }
         Some(count + 1)
     }
-}
-
-/// Returns the encoded key of a version.
-fn key_of(version: &Bytes) -> &[u8] {
-    &version[..version.len().saturating_sub(TIMESTAMP_BYTES)]
 }

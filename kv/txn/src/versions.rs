@@ -36,16 +36,24 @@ impl Run {
 
     /// Returns the part of a range that a pass reaches after this key.
     pub(crate) fn beyond(&self, range: &Range, direction: Direction) -> Range {
-        match direction {
-            Direction::Forward => {
-                Range { start: after_versions(&self.key), end: range.end.clone() }
-            }
-            Direction::Backward => Range::new(range.start.clone(), self.key.clone()),
-        }
+        beyond(&self.key, range, direction)
     }
 
     fn add_version(&mut self, version: &[u8]) -> bool {
-        self.add(&version[..version.len().saturating_sub(TIMESTAMP_BYTES)])
+        self.add(key_of(version))
+    }
+}
+
+/// Returns the encoded key of a version.
+pub(crate) fn key_of(version: &[u8]) -> &[u8] {
+    &version[..version.len().saturating_sub(TIMESTAMP_BYTES)]
+}
+
+/// Returns the part of a range that a pass reaches after all versions of an encoded key.
+pub(crate) fn beyond(key: &[u8], range: &Range, direction: Direction) -> Range {
+    match direction {
+        Direction::Forward => Range { start: after_versions(key), end: range.end.clone() },
+        Direction::Backward => Range::new(range.start.clone(), key.to_vec()),
     }
 }
 

@@ -70,7 +70,7 @@ impl View for Skipping {
 
     fn indexed_sizes(&self, cf: Cf, range: Range, direction: Direction) -> Option<Sizes<'_>> {
         // The other families have gaps.
-        self.view.indexed_sizes(cf, range, direction).filter(|_| cf == Cf::Default)
+        (cf == Cf::Default).then(|| self.view.indexed_sizes(cf, range, direction))?
     }
 
     fn has_keys_in_memory(&self) -> bool {
