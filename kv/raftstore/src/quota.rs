@@ -12,10 +12,10 @@ use std::collections::BTreeMap;
 
 use proto::peer::RegionId;
 
-/// A snapshot of up to this size is always taken, and this much room feeds the starved regions again.
+/// A snapshot of up to this size is always taken, and starved regions resume once there is this much room.
 const LITTLE_BYTES: u64 = 128 << 10;
 
-/// Ticks after which an entry that the other followers have not committed is taken to need this one.
+/// Ticks after which a starved region accepts an entry that is still not committed: the quorum needs this store.
 const NEEDED_TICKS: u64 = 3;
 
 /// Ticks between the requests of a starved region for a snapshot.
@@ -52,14 +52,14 @@ pub(crate) struct Offer {
     pub(crate) tick: u64,
 }
 
-/// What was taken, and what may be.
+/// Counts the bytes received from leaders, and checks them against the limits.
 #[derive(Debug, Default)]
 pub(crate) struct Quota {
     taken: u64,
     /// The value of `taken` when the store last gave out its work.
     given_out: u64,
     limits: Intake,
-    /// The value of `taken` when they were set.
+    /// The value of `taken` when `limits` was set.
     limited_at: u64,
     /// The starved regions, each with the tick since which it is, or at which it last asked for a snapshot.
     starved: BTreeMap<RegionId, u64>,

@@ -171,7 +171,8 @@ impl Pool {
         rest
     }
 
-    /// Gives up the purged files that a log of `used` segments has beyond its prefilled size, and returns them.
+    /// Takes recyclable files out of the pool, for the caller to remove. It keeps enough that they, the prepared
+    /// segments and the `used` ones add up to the prefilled size.
     pub(crate) fn take_surplus(&self, used: usize, options: &Options) -> Vec<PathBuf> {
         let mut queue = self.queue.lock();
         let kept = prefilled(options).saturating_sub(used + queue.ready.len());
