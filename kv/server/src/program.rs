@@ -8,9 +8,7 @@ use std::process::ExitCode;
 
 use anyhow::{Context, Result, anyhow, bail};
 use log::{Destination, FileOptions, Filter, Format, Options};
-use rustix::process::{
-    Pid, Resource, Rlimit, Signal, getpid, getppid, getrlimit, kill_process, setrlimit,
-};
+use rustix::process::{Pid, Signal, getpid, getppid, kill_process};
 use tokio::runtime::Runtime;
 use tokio::signal::unix::{SignalKind, signal};
 
@@ -69,7 +67,8 @@ fn run(name: &'static str, config: Config, scheduler: Option<scheduler::Options>
     if !config.ignored.is_empty() {
         log::warn!("these settings mean nothing here, and are ignored"; "settings" => config.ignored.join(" "));
     }
-    raise_file_limit();
+    // lsm keeps every table open, besides the connections.
+    net::raise_file_limit();
     let parent = config.parent;
     let signals = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     // Registered before the server starts, so that no signal is missed.
@@ -133,18 +132,6 @@ fn run(name: &'static str, config: Config, scheduler: Option<scheduler::Options>
     }
     drop(log);
     Ok(())
-}
-
-/// Raises the limit on open files as far as the system lets this process: lsm keeps every table open,
-/// besides the connections.
-fn raise_file_limit() {
-    let limit = getrlimit(Resource::Nofile);
-    // macOS reports no maximum, and refuses more than its OPEN_MAX.
-    let fallback = cfg!(target_os = "macos").then(|| limit.current.unwrap_or(0).max(10_240));
-    let raised = Rlimit { current: limit.maximum.or(fallback), ..limit };
-    if let Err(error) = setrlimit(Resource::Nofile, raised) {
-        log::warn!("the limit on open files was not raised"; "error" => error.to_string());
-    }
 }
 
 /// Has the system send this process SIGTERM when the process that started it ends, however it ends.

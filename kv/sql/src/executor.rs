@@ -169,7 +169,7 @@ impl<'a> Executor<'a> {
             parameters: &[],
             partials: None,
             profile: None,
-            memory: Reservation::new(resources.memory_max),
+            memory: Reservation::new(&resources.store.memory, resources.memory_max),
             tables: HashMap::new(),
             results: subquery::Results::default(),
             too_large: HashMap::new(),

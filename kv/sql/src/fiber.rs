@@ -6,11 +6,15 @@
 //! clients, and sends their requests to a store in one write.
 //!
 //! Code that may run in a fiber must not hold a blocking lock while it [`wait`]s, and calls [`share`] during long work.
+//!
+//! A statement that has been busy for a [`SLICE`] is long. All long ones of a thread share one slice in each round of the loop,
+//! and take turns for it. So a short statement is delayed as little by a hundred of them as by one.
 
 use std::cell::{Cell, RefCell};
 use std::io;
 use std::pin::{Pin, pin};
 use std::ptr::NonNull;
+use std::rc::Rc;
 use std::task::{Context, Poll, Waker};
 use std::time::{Duration, Instant};
 
@@ -18,12 +22,23 @@ use corosensei::stack::DefaultStack;
 use corosensei::{Coroutine, CoroutineResult, Yielder};
 use tokio::runtime::Handle;
 
-/// Time after which a busy fiber lets the others of its thread run.
+/// Time after which a statement is long, and that the long ones of a thread get in each round.
 const SLICE: Duration = Duration::from_millis(1);
 
 thread_local! {
     /// The fiber that runs on this thread. It points into that fiber's stack.
     static RUNNING: Cell<Option<NonNull<Running<'static>>>> = const { Cell::new(None) };
+
+    static LONG_WORK: Rc<LongWork> = Rc::default();
+}
+
+/// The long statements of a thread.
+#[derive(Default)]
+struct LongWork {
+    /// The time that they have had since one of them last let the loop turn.
+    spent: Cell<Duration>,
+    /// The queue for the next slice.
+    turn: tokio::sync::Mutex<()>,
 }
 
 /// A function that runs as a future: it is suspended whenever a [`Session`](crate::Session) in it waits. Dropping it
@@ -33,8 +48,10 @@ pub struct Fiber<T: 'static>(Coroutine<Waker, (), T>);
 struct Running<'a> {
     yielder: &'a Yielder<Waker, ()>,
     waker: RefCell<Waker>,
-    /// The first call of [`share`] since it was resumed.
-    busy_since: Cell<Option<Instant>>,
+    /// The last call of [`share`] since it was resumed.
+    shared_at: Cell<Option<Instant>>,
+    /// The time between such calls in its present statement, and since it was resumed.
+    busy: Cell<(Duration, Duration)>,
 }
 
 /// Restores [`RUNNING`] when a fiber has left the thread, also by a panic.
@@ -49,8 +66,12 @@ impl<T> Fiber<T> {
         // A coroutine takes only a small closure.
         let body = Box::new(body);
         let run = move |yielder: &Yielder<Waker, ()>, waker| {
-            let running =
-                Running { yielder, waker: RefCell::new(waker), busy_since: Cell::new(None) };
+            let running = Running {
+                yielder,
+                waker: RefCell::new(waker),
+                shared_at: Cell::new(None),
+                busy: Cell::default(),
+            };
             running.enter();
             body()
         };
@@ -81,7 +102,8 @@ impl Drop for Outside {
 
 impl Running<'_> {
     fn enter(&self) {
-        self.busy_since.set(None);
+        self.shared_at.set(None);
+        self.busy.update(|(statement, _)| (statement, Duration::ZERO));
         RUNNING.set(Some(NonNull::from(self).cast()));
     }
 
@@ -95,6 +117,36 @@ impl Running<'_> {
             }
             self.waker.replace(self.yielder.suspend(()));
             self.enter();
+        }
+    }
+
+    /// Accounts for the time since the last call, and waits for a turn if that is due.
+    fn share(&self, clock: impl Fn() -> Instant) {
+        let now = clock();
+        let before = self.shared_at.replace(Some(now));
+        let time = before.map_or(Duration::ZERO, |it| now - it);
+        self.busy.update(|(statement, resumed)| (statement + time, resumed + time));
+        // A client that sends statements without a pause counts as one long statement.
+        let (statement, resumed) = self.busy.get();
+        if statement.max(resumed) < SLICE || Handle::try_current().is_err() {
+            return;
+        }
+        let work = LONG_WORK.with(Rc::clone);
+        work.spent.update(|spent| spent + time);
+        // One that has just been woken does not pass those in the queue.
+        if work.spent.get() >= SLICE || before.is_none() && work.turn.try_lock().is_err() {
+            self.wait(work.next_turn());
+            self.shared_at.set(Some(clock()));
+        }
+    }
+}
+
+impl LongWork {
+    async fn next_turn(&self) {
+        let _turn = self.turn.lock().await;
+        if self.spent.get() >= SLICE {
+            tokio::task::yield_now().await;
+            self.spent.set(Duration::ZERO);
         }
     }
 }
@@ -116,14 +168,76 @@ pub(crate) fn wait<F: Future>(runtime: &Handle, future: F) -> F::Output {
 /// Lets the event loop turn if the running fiber has been busy for long. Without a runtime, as in the simulator, there is
 /// no loop, and the time must not matter.
 pub(crate) fn share() {
-    with_running(|running| {
-        let Some(running) = running else { return };
-        match running.busy_since.get() {
-            None => running.busy_since.set(Some(Instant::now())),
-            Some(since) if since.elapsed() > SLICE && Handle::try_current().is_ok() => {
-                running.wait(tokio::task::yield_now());
-            }
-            Some(_) => {}
+    with_running(|running| running.into_iter().for_each(|it| it.share(Instant::now)));
+}
+
+/// Tells that the running fiber begins another statement.
+pub(crate) fn begin_statement() {
+    let forget = |it: &Running<'_>| it.busy.update(|(_, resumed)| (Duration::ZERO, resumed));
+    with_running(|running| running.into_iter().for_each(forget));
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::task::{LocalSet, spawn_local, yield_now};
+
+    use super::*;
+
+    const STEP: Duration = Duration::from_micros(100);
+
+    /// A clock that only work advances.
+    type Clock = Rc<Cell<Instant>>;
+
+    fn work(clock: &Clock, steps: u32) {
+        for _ in 0..steps {
+            clock.update(|now| now + STEP);
+            with_running(|running| running.unwrap().share(|| clock.get()));
         }
-    });
+    }
+
+    fn round_trip() {
+        wait(&Handle::current(), yield_now());
+    }
+
+    /// Runs 20 statements of 100 ms that wait after every `steps`, beside a session with short ones. Returns the time of
+    /// its slowest one once the others count as long, and the time between the ends of the first and the last of those.
+    async fn short_beside_long(steps: u32) -> (Duration, Duration) {
+        let clock = Rc::new(Cell::new(Instant::now()));
+        let spawn = |body: Box<dyn FnOnce(&Clock) -> Duration>| {
+            let clock = clock.clone();
+            spawn_local(Fiber::new(1 << 20, move || body(&clock)).unwrap())
+        };
+        let start = clock.get();
+        let long = move |clock: &Clock| {
+            for _ in 0..1000 / steps {
+                work(clock, steps);
+                round_trip();
+            }
+            clock.get() - start
+        };
+        let long: Vec<_> = (0..20).map(|_| spawn(Box::new(long))).collect();
+        let short = |clock: &Clock| {
+            let statement = |_| {
+                begin_statement();
+                let began = clock.get();
+                work(clock, 3);
+                round_trip();
+                clock.get() - began
+            };
+            let times: Vec<_> = (0..200).map(statement).collect();
+            *times[20..].iter().max().unwrap()
+        };
+        let slowest = spawn(Box::new(short)).await.unwrap();
+        let ends = futures_util::future::try_join_all(long).await.unwrap();
+        (slowest, *ends.iter().max().unwrap() - *ends.iter().min().unwrap())
+    }
+
+    #[tokio::test]
+    async fn long_statements_share_one_slice_of_a_round_evenly() {
+        for steps in [1000, 5] {
+            let (slowest, spread) = LocalSet::new().run_until(short_beside_long(steps)).await;
+            assert!(slowest <= 5 * SLICE, "{steps} steps: a short statement took {slowest:?}");
+            assert!(spread <= 200 * SLICE, "{steps} steps: the long ones ended {spread:?} apart");
+        }
+    }
 }

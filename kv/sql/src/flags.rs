@@ -79,6 +79,10 @@ pub(crate) struct Flags {
     /// Memory of one transaction for its writes, locks and serializable reads
     #[arg(long, value_name = "SIZE", default_value = "256MiB", value_parser = size)]
     pub(crate) txn_memory: usize,
+    /// Memory of all statements and transactions together. As it fills, they spill earlier [default: four times the greater of
+    /// those two limits, and at least 1GiB]
+    #[arg(long, value_name = "SIZE", value_parser = size)]
+    pub(crate) server_memory: Option<usize>,
     /// Statements that take at least this long are logged
     #[arg(long, value_name = "TIME", default_value = "1s", value_parser = humantime::parse_duration)]
     pub(crate) slow_time: Duration,

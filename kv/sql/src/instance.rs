@@ -14,6 +14,7 @@ use tokio::runtime::Handle;
 use crate::catalog::{Password, ROOT, User};
 use crate::ddl::{Editor, Garbage, cleanup};
 use crate::error::public::Result;
+use crate::memory_pool;
 use crate::store::{Interrupt, Isolation, Store, TxnOptions};
 
 pub(crate) use metrics::Metrics;
@@ -84,6 +85,9 @@ impl Instance {
             is_protected: AtomicBool::new(true),
             idle_seconds: AtomicU64::new(0),
         };
+        let Options { query_bytes_max, txn_bytes_max, .. } = instance.options;
+        let roomy = query_bytes_max.max(txn_bytes_max).saturating_mul(4);
+        instance.set_server_memory(roomy.max(memory_pool::DEFAULT_BYTES));
         instance.editor(Duration::from_secs(10), &instance.stopping).bootstrap(root_password)?;
         let catalog = instance.store.current_catalog()?;
         let stored = catalog.users.get(ROOT).map(|root| &root.password);
@@ -149,19 +153,27 @@ impl Instance {
         self.store.temp.configure(folder, bytes_max);
     }
 
+    /// Sets the bytes that all statements and transactions share. As they fill these, they spill earlier than their own limits
+    /// demand. The default is four times the greater of those limits, and at least 1 GiB.
+    pub fn set_server_memory(&self, bytes: usize) {
+        self.store.memory.resize(bytes);
+    }
+
     /// Returns up to `count` statements with the most total time since the start, without their literals.
     pub fn top_statements(&self, count: usize) -> Vec<proto::monitor::Statement> {
         self.statements.top(count)
     }
 
     /// Returns the figures of `SHOW STATUS`.
-    pub(crate) fn status(&self) -> [(&'static str, u64); 5] {
+    pub(crate) fn status(&self) -> [(&'static str, u64); 7] {
         [
             ("Uptime", self.started.elapsed().as_secs()),
             ("Threads_connected", self.metrics.connections.get().unsigned_abs()),
             ("Questions", self.metrics.statements.get()),
             ("Slow_queries", self.metrics.slow_statements.get()),
             ("Tinysql_plans", self.metrics.plans.get()),
+            ("Tinysql_memory_bytes", self.store.memory.lent_bytes() as u64),
+            ("Tinysql_temp_bytes", self.store.temp.used_bytes()),
         ]
     }
 

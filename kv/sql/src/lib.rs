@@ -18,6 +18,7 @@
 //!  codec      from rows to keys and values
 //!  mode       the variable sql_mode
 //!  spill      temporary files
+//!  memory_pool  the memory that sessions share
 //!  fiber      blocking code on an event loop
 //! ```
 //!
@@ -28,6 +29,7 @@ mod error;
 use expr::{datum, function, value};
 
 mod fiber;
+mod memory_pool;
 mod mode;
 mod spill;
 

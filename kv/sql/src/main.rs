@@ -47,6 +47,8 @@ fn start(flags: &Flags) -> Result<()> {
         .map_or(log::Destination::Stderr, |it| log::Destination::File(log::FileOptions::new(it)));
     let _log = log::init(log::Options { filter, destination, ..log::Options::default() })
         .context("cannot start the log")?;
+    // Each session has a socket, and may have several temporary files.
+    net::raise_file_limit();
     // With huge pages, the stack of every session could take megabytes.
     #[cfg(target_os = "linux")]
     if let Err(error) = rustix::thread::disable_transparent_huge_pages(true) {
@@ -87,6 +89,9 @@ async fn run(flags: &Flags) -> Result<()> {
     };
     instance.set_protected_mode(flags.protected_mode);
     instance.set_idle_timeout(flags.idle_timeout);
+    if let Some(bytes) = flags.server_memory {
+        instance.set_server_memory(bytes);
+    }
     instance.set_temp_space(
         flags.temp_dir.clone().unwrap_or_else(std::env::temp_dir),
         flags.temp_space as u64,

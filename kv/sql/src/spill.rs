@@ -63,6 +63,10 @@ impl TempSpace {
         *self.settings.lock() = (folder, bytes_max);
     }
 
+    pub(crate) fn used_bytes(&self) -> u64 {
+        self.used.load(Ordering::Relaxed)
+    }
+
     pub(crate) fn create(self: &Arc<Self>) -> Result<TempFile> {
         let folder = self.settings.lock().0.clone();
         let file = tempfile::tempfile_in(folder).map_err(|error| self.failed(&error))?;

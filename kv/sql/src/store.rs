@@ -28,6 +28,7 @@ use tokio::runtime::Handle;
 use crate::catalog;
 use crate::error::{Kind, Result, error};
 use crate::fiber;
+use crate::memory_pool::MemoryPool;
 use crate::spill::TempSpace;
 
 pub(crate) use commit::Outcome;
@@ -53,6 +54,7 @@ pub(crate) struct Store {
     /// The rows that sessions have locked with `SKIP LOCKED`, which the others skip without a request.
     picks: Arc<turns::Turns<()>>,
     pub(crate) statistics: statistics::Known,
+    pub(crate) memory: Arc<MemoryPool>,
     pub(crate) temp: Arc<TempSpace>,
     pub(crate) widths: widths::Widths,
 }
@@ -70,6 +72,7 @@ impl Store {
             turns: Arc::default(),
             picks: Arc::default(),
             statistics: statistics::Known::default(),
+            memory: Arc::default(),
             temp: Arc::default(),
             widths: widths::Widths::default(),
         }

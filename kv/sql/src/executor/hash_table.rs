@@ -34,7 +34,8 @@ pub(super) type Row<'t> = Cow<'t, [Value]>;
 /// The rows that a table takes.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Size {
-    /// At most this many. Building it fails if they do not fit in memory.
+    /// At most this many. Building it fails if they do not fit in the statement's memory. On a server that is short of
+    /// memory, rows with keys go to a file nevertheless.
     InMemory(usize),
     Any,
 }
@@ -68,8 +69,11 @@ impl HashTable {
         chained(self.rows.values().flatten(), self.file.as_ref().map(|it| Box::new(it.all())))
     }
 
-    /// Returns the number of rows in memory that share the key of an average one.
+    /// Returns the number of rows that share the key of an average one. In a file, all may.
     pub(super) fn rows_per_key(&self) -> usize {
+        if self.file.is_some() {
+            return self.len;
+        }
         let keyed = self.rows.iter().filter(|(key, _)| key.is_some());
         keyed.map(|(_, rows)| rows.len().pow(2)).sum::<usize>() / self.len.max(1)
     }
@@ -155,7 +159,11 @@ impl Executor<'_> {
         let (earlier, mut sorter) = (std::mem::take(&mut self.scanned_tables), None);
         let ended = self.run(plan, &mut |executor| {
             let (key, row) = (executor.hash_key_of(keys)?, executor.save(&table.slots));
-            if size == Size::Any && table.memory.is_beyond(MEMORY_SHARE) {
+            let spills = match size {
+                Size::Any => table.memory.is_beyond(MEMORY_SHARE),
+                Size::InMemory(_) => !keys.0.is_empty() && table.memory.crowds_server(),
+            };
+            if spills {
                 table.move_to(sorter.insert(executor.sorter(None)))?;
             }
             match &mut sorter {

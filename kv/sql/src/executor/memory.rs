@@ -1,25 +1,44 @@
 //! Accounting of the memory of a statement: [`Reservation`].
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 use std::rc::Rc;
+use std::sync::Arc;
 
 use crate::datum::Value;
 use crate::error::{Result, bail};
+use crate::memory_pool::{ASSURED_BYTES, Loan, MemoryPool};
 
 /// Approximate overhead of a row or a key in a collection, in bytes.
 const ELEMENT_BYTES: usize = 48;
 
 /// A share of a statement's memory. It is given back when dropped.
 pub(super) struct Reservation {
-    /// Bytes of all reservations of the statement.
-    total: Rc<Cell<usize>>,
+    total: Rc<Total>,
     limit: usize,
     own: usize,
 }
 
+/// All reservations of a statement.
+struct Total {
+    bytes: Cell<usize>,
+    loan: RefCell<Loan>,
+}
+
+impl Total {
+    fn get(&self) -> usize {
+        self.bytes.get()
+    }
+
+    fn set(&self, bytes: usize) {
+        self.bytes.set(bytes);
+        self.loan.borrow_mut().resize(bytes);
+    }
+}
+
 impl Reservation {
-    pub(super) fn new(limit: usize) -> Reservation {
-        Reservation { total: Rc::default(), limit, own: 0 }
+    pub(super) fn new(pool: &Arc<MemoryPool>, limit: usize) -> Reservation {
+        let total = Total { bytes: Cell::new(0), loan: RefCell::new(pool.loan()) };
+        Reservation { total: Rc::new(total), limit, own: 0 }
     }
 
     /// Returns an empty reservation of the same statement.
@@ -27,10 +46,21 @@ impl Reservation {
         Reservation { total: self.total.clone(), limit: self.limit, own: 0 }
     }
 
-    /// Whether it has used up a share of the limit, or is a notable part of a statement that is near the limit.
+    /// Whether it should stop growing, for the sake of its own statement or of the others.
     pub(super) fn is_beyond(&self, share: usize) -> bool {
+        self.fills(share) || self.crowds_server()
+    }
+
+    /// Whether it has used up a share of the limit, or is a notable part of a statement that is near the limit.
+    pub(super) fn fills(&self, share: usize) -> bool {
         self.own > self.limit / share
             || self.total.get() > self.limit / 4 * 3 && self.own > self.limit / 64
+    }
+
+    /// Whether it has more than its part of the server's memory.
+    pub(super) fn crowds_server(&self) -> bool {
+        self.own > ASSURED_BYTES.min(self.limit / 64)
+            && self.total.loan.borrow().pool().wants_back(self.own)
     }
 
     /// Fails unless `bytes` more bytes fit within the limit.
@@ -48,7 +78,7 @@ impl Reservation {
     /// Accounts for an element of a collection.
     pub(super) fn add(&mut self, bytes: usize) -> Result<()> {
         self.own += bytes + ELEMENT_BYTES;
-        self.total.update(|total| total + bytes + ELEMENT_BYTES);
+        self.total.set(self.total.get() + bytes + ELEMENT_BYTES);
         self.check(0)
     }
 
@@ -59,6 +89,6 @@ impl Reservation {
 
 impl Drop for Reservation {
     fn drop(&mut self) {
-        self.total.update(|total| total - self.own);
+        self.total.set(self.total.get() - self.own);
     }
 }

@@ -133,7 +133,8 @@ mod tests {
     #[test]
     fn an_interrupt_ends_a_walk_over_many_rows() {
         let interrupt = Interrupt::default();
-        let mut rows = Paged::new(&Arc::default(), &Reservation::new(1 << 30), &interrupt);
+        let mut rows =
+            Paged::new(&Arc::default(), &Reservation::new(&Arc::default(), 1 << 30), &interrupt);
         (0..1000).for_each(|_| rows.push(Keyed::default()).unwrap());
         assert_eq!(rows.count_from(0, |_| true), Ok(1000));
         interrupt.raise(false);

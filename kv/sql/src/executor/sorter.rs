@@ -10,10 +10,14 @@ use bytes::Bytes;
 use super::memory::Reservation;
 use crate::datum::Value;
 use crate::error::Result;
+use crate::fiber;
 use crate::spill::{Run, TempFile, TempSpace, damaged};
 
 /// A sorter takes this part of a statement's memory. Sorting that much does not delay an interrupt for long.
 const MEMORY_SHARE: usize = 8;
+
+/// Number of comparisons after which a sort lets other sessions run.
+const COMPARED_PER_PAUSE: usize = 4096;
 
 /// Memory of the rows that are taken from a file at once.
 const BATCH_BYTES: usize = 2 << 20;
@@ -105,7 +109,14 @@ impl Sorter {
     }
 
     fn sort(&mut self) {
-        self.rows.sort_by(|a, b| a.0.cmp(&b.0));
+        let mut compared = 0_usize;
+        self.rows.sort_by(|a, b| {
+            compared += 1;
+            if compared.is_multiple_of(COMPARED_PER_PAUSE) {
+                fiber::share();
+            }
+            a.0.cmp(&b.0)
+        });
         self.rows.truncate(self.limit);
         if let Some((key, _)) = self.rows.get(self.limit - 1) {
             self.threshold = Some(key.clone());
@@ -198,7 +209,8 @@ mod tests {
     use super::*;
 
     fn sorted(keys: impl Iterator<Item = u8>) -> Sorted {
-        let mut sorter = Sorter::new(&Arc::default(), &Reservation::new(4 << 20), None);
+        let mut sorter =
+            Sorter::new(&Arc::default(), &Reservation::new(&Arc::default(), 4 << 20), None);
         for key in keys {
             sorter.add(vec![key; 9000], vec![Value::Bytes(vec![key; 300 << 10].into())]).unwrap();
         }

@@ -2,11 +2,12 @@
 
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
-use prometheus_client::metrics::gauge::Gauge;
+use prometheus_client::metrics::gauge::{ConstGauge, Gauge};
 use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
 use prometheus_client::registry::Registry;
 
 use crate::error::Error;
+use crate::store::Store;
 
 type Label<T> = [(&'static str, T); 1];
 
@@ -38,7 +39,7 @@ impl Metrics {
     }
 
     /// Returns all metrics in the text format of OpenMetrics.
-    pub(crate) fn encode(&self) -> String {
+    pub(crate) fn encode(&self, store: &Store) -> String {
         let (mut registry, mut text) = (Registry::with_prefix("tinysql"), String::new());
         registry.register("connections", "Open connections", self.connections.clone());
         registry.register("plans", "Statements that had no cached plan", self.plans.clone());
@@ -57,6 +58,16 @@ impl Metrics {
             "errors",
             "Errors sent to clients, by MySQL's number",
             self.errors.clone(),
+        );
+        registry.register(
+            "memory_bytes",
+            "Memory of statements and transactions that counts towards --server-memory",
+            ConstGauge::new(store.memory.lent_bytes() as u64),
+        );
+        registry.register(
+            "temp_bytes",
+            "Size of the temporary files",
+            ConstGauge::new(store.temp.used_bytes()),
         );
         prometheus_client::encoding::text::encode(&mut text, &registry)
             .expect("a string takes any text");

@@ -13,6 +13,7 @@ use super::wire::{capability, put_length};
 use crate::catalog::quote_name;
 use crate::datum::Charset;
 use crate::error::{Error, Kind, Result, bail, error, public};
+use crate::fiber;
 use crate::result::{Done, ResultColumn, Sink};
 use crate::session::Session;
 use crate::syntax::{Parsed, Script};
@@ -86,6 +87,7 @@ impl Connection<'_> {
                 variables.seconds("wait_timeout"),
                 variables.seconds("net_write_timeout"),
             );
+            fiber::begin_statement();
             let payload = self.packets.receive(PACKET_BYTES_MAX)?;
             match request::command(&payload).and_then(|it| self.command(it)) {
                 Err(error)

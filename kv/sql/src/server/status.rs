@@ -61,6 +61,6 @@ async fn ready(State(instance): State<Arc<Instance>>) -> impl IntoResponse {
 async fn metrics(State(instance): State<Arc<Instance>>) -> impl IntoResponse {
     (
         [(CONTENT_TYPE, "application/openmetrics-text; version=1.0.0; charset=utf-8")],
-        instance.metrics.encode(),
+        instance.metrics.encode(&instance.store),
     )
 }

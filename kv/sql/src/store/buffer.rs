@@ -1,7 +1,7 @@
 //! The uncommitted writes of a transaction, with an undo log for statements and savepoints: [`Buffer`].
 //!
-//! Writes are numbered. When those in memory reach a limit, they become a [`Segment`] in a temporary file. It keeps all
-//! versions of a key with their numbers, so undoing only lowers the number from which they are ignored.
+//! Writes are numbered. When those in memory reach a limit, or the server is short of memory, they become a [`Segment`] in a
+//! temporary file. It keeps all versions of a key with their numbers, so undoing only lowers the number from which they are ignored.
 
 mod merge;
 mod segment;
@@ -13,6 +13,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use crate::error::Result;
+use crate::memory_pool::{ASSURED_BYTES, Loan, MemoryPool};
 use crate::spill::{TempFile, TempSpace};
 use merge::{Merge, Source};
 use segment::Segment;
@@ -36,6 +37,7 @@ pub(super) struct Buffer {
     /// Approximate memory of all writes, also of replaced ones, and its limit.
     bytes: usize,
     bytes_max: usize,
+    loan: Loan,
     space: Arc<TempSpace>,
     file: Option<TempFile>,
     /// Oldest first.
@@ -51,7 +53,7 @@ pub(super) struct Entry {
 }
 
 impl Buffer {
-    pub(super) fn new(space: &Arc<TempSpace>, bytes_max: usize) -> Buffer {
+    pub(super) fn new(pool: &Arc<MemoryPool>, space: &Arc<TempSpace>, bytes_max: usize) -> Buffer {
         let (entries, undo, segments) = (BTreeMap::new(), Vec::new(), Vec::new());
         Buffer {
             entries,
@@ -59,6 +61,7 @@ impl Buffer {
             first: 0,
             bytes: 0,
             bytes_max,
+            loan: pool.loan(),
             space: space.clone(),
             file: None,
             segments,
@@ -67,7 +70,7 @@ impl Buffer {
 
     /// Returns the contents, and leaves an empty buffer with the same limit.
     pub(super) fn take(&mut self) -> Buffer {
-        std::mem::replace(self, Buffer::new(&self.space, self.bytes_max))
+        std::mem::replace(self, Buffer::new(self.loan.pool(), &self.space, self.bytes_max))
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -80,11 +83,13 @@ impl Buffer {
     }
 
     pub(super) fn insert(&mut self, key: Bytes, entry: Entry) -> Result<()> {
-        if self.bytes > self.bytes_max {
+        let is_notable = self.bytes > ASSURED_BYTES.min(self.bytes_max / 4);
+        if self.bytes > self.bytes_max || is_notable && self.loan.pool().wants_back(self.bytes) {
             self.spill()?;
         }
         let before = self.bytes;
         self.bytes += ENTRY_BYTES + key.len() + entry.value.as_ref().map_or(0, Bytes::len);
+        self.loan.resize(self.bytes);
         let numbered = (self.mark(), entry);
         self.undo.push((key.clone(), self.entries.insert(key, numbered), before));
         Ok(())
@@ -133,6 +138,7 @@ impl Buffer {
                 None => self.entries.remove(&key),
             };
         }
+        self.loan.resize(self.bytes);
         self.first = self.first.min(mark);
         self.segments.retain_mut(|it| it.undo_to(mark));
         if self.segments.is_empty() {
@@ -210,7 +216,8 @@ mod tests {
     fn pages_show_the_newest_write_that_is_not_undone() {
         let rng = &mut StdRng::seed_from_u64(1);
         let key = |rng: &mut StdRng| Bytes::from(format!("{:03}", rng.random_range(0..300)));
-        let (mut buffer, mut writes) = (Buffer::new(&Arc::default(), 200 << 10), Vec::new());
+        let (mut buffer, mut writes) =
+            (Buffer::new(&Arc::default(), &Arc::default(), 200 << 10), Vec::new());
         for round in 0..60 {
             for _ in 0..40 {
                 let value = rng.random_bool(0.8).then(|| vec![rng.random(); 2000].into());

@@ -90,6 +90,10 @@ impl TxnOptions {
         let lock_wait = if is_optimistic { Duration::ZERO } else { self.lock_wait };
         TxnOptions { is_optimistic, lock_wait, ..self.clone() }
     }
+
+    fn buffer(&self, store: &Store) -> Buffer {
+        Buffer::new(&store.memory, &store.temp, BUFFER_BYTES_MAX.min(self.bytes_max / 8))
+    }
 }
 
 /// A transaction. Dropping it rolls it back.
@@ -174,7 +178,7 @@ impl Txn {
     }
 
     fn new(store: &Arc<Store>, options: TxnOptions, read_ts: Timestamp) -> Txn {
-        let buffer = || Buffer::new(&store.temp, BUFFER_BYTES_MAX.min(options.bytes_max / 8));
+        let buffer = || options.buffer(store);
         Txn {
             store: store.clone(),
             inner: None,
@@ -247,10 +251,7 @@ impl Txn {
             if self.assumed_catalog.is_none() {
                 self.choose_snapshot(self.follows_commits())?;
             }
-            self.wanted = Some(Buffer::new(
-                &self.store.temp,
-                BUFFER_BYTES_MAX.min(self.options.bytes_max / 8),
-            ));
+            self.wanted = Some(self.options.buffer(&self.store));
             let result = body(self);
             let (wanted, catalog) = (self.wanted.take(), self.assumed_catalog.take());
             (self.prefetched, self.is_fresh) = (HashMap::new(), false);

@@ -129,6 +129,61 @@ fn assert_spill(queries: &[&str]) {
     }
 }
 
+fn status(session: &mut Session, name: &str) -> usize {
+    let row = run(session, &format!("SHOW STATUS LIKE 'Tinysql_{name}_bytes'"));
+    row.rsplit(' ').next().unwrap().parse().unwrap()
+}
+
+#[test]
+fn statements_spill_while_others_hold_the_memory_of_the_server() {
+    let stores = Stores::new(64);
+    let server =
+        stores.server(Options { query_bytes_max: 4 << 20, ..Options::default() }, |_| true);
+    server.set_server_memory(900 << 10);
+    server.set_temp_space(std::env::temp_dir(), 1000);
+    let [mut holder, mut session] = [(); 2].map(|()| connect(&server));
+    execute(&mut session, NUMBERS).unwrap();
+    execute(&mut session, "CREATE TABLE wide (s MEDIUMTEXT)").unwrap();
+    let queries = [
+        "SELECT * FROM t ORDER BY s DESC",
+        "SELECT d, COUNT(*) FROM t GROUP BY d",
+        "SELECT a.id, b.id FROM t a JOIN t b ON a.s = b.s",
+        "SELECT id, k IN (SELECT id * 3 FROM t) FROM t",
+        "SELECT id, k IN (SELECT id FROM t WHERE d > 1) FROM t",
+    ];
+    let plain = queries.map(|it| execute(&mut session, it).map(|_| run(&mut session, it)).unwrap());
+    execute(&mut holder, "BEGIN; INSERT INTO wide VALUES (REPEAT('x', 1000000))").unwrap();
+    assert!(status(&mut session, "memory") > 900 << 10);
+    for query in queries {
+        let refused = execute(&mut session, query).map(drop).expect_err(query);
+        assert!(refused.message.contains("--temp-space"), "{query}: {refused}");
+    }
+    server.set_temp_space(std::env::temp_dir(), 1 << 30);
+    assert_eq!(queries.map(|it| run(&mut session, it)), plain);
+    execute(&mut holder, "ROLLBACK").unwrap();
+    assert_eq!([status(&mut session, "memory"), status(&mut session, "temp")], [0, 0]);
+}
+
+#[test]
+fn open_transactions_share_the_memory_of_the_server() {
+    let server = Stores::new(4).server(Options::default(), |_| true);
+    server.set_server_memory(6 << 20);
+    let mut sessions = [(); 3].map(|()| connect(&server));
+    execute(&mut sessions[0], NUMBERS).unwrap();
+    execute(&mut sessions[0], "CREATE TABLE wide (s MEDIUMTEXT)").unwrap();
+    for session in &mut sessions {
+        execute(session, "BEGIN").unwrap();
+        for _ in 0..4 {
+            execute(session, "INSERT INTO wide SELECT REPEAT(n, 100000) FROM n").unwrap();
+        }
+    }
+    let [memory, temp] = ["memory", "temp"].map(|it| status(&mut sessions[0], it));
+    assert!(memory <= 6 << 20 && memory + temp > 11_000_000, "{memory} in memory, {temp} in files");
+    sessions.iter_mut().for_each(|it| drop(execute(it, "COMMIT").unwrap()));
+    assert_eq!(run(&mut sessions[0], "SELECT SUM(LENGTH(s)) FROM wide"), "12000000");
+    assert_eq!(status(&mut sessions[0], "memory"), 0);
+}
+
 #[test]
 fn a_transaction_in_temporary_files_reads_and_undoes_its_writes() {
     let ((stores, mut sessions), rng) = (sessions(), &mut StdRng::seed_from_u64(3));

@@ -73,8 +73,9 @@ impl Executor<'_> {
             let columns = with_values(&row) & given;
             let key = key_of(&row, columns);
             let bytes = key.capacity();
+            // A busy server does not take it away: without it, each row is compared with all others.
             if index.keys.entry(columns).or_default().insert(key)
-                && (index.memory.add(bytes).is_err() || index.memory.is_beyond(MEMORY_SHARE))
+                && (index.memory.add(bytes).is_err() || index.memory.fills(MEMORY_SHARE))
             {
                 return Ok(None);
             }
