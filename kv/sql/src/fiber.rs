@@ -165,6 +165,16 @@ pub(crate) fn wait<F: Future>(runtime: &Handle, future: F) -> F::Output {
     })
 }
 
+/// Runs work that may block. A fiber on an event loop waits for another thread to do it.
+pub(crate) fn offload<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
+    with_running(|running| match (running, Handle::try_current()) {
+        (Some(running), Ok(runtime)) => running
+            .wait(runtime.spawn_blocking(work))
+            .unwrap_or_else(|error| std::panic::resume_unwind(error.into_panic())),
+        _ => work(),
+    })
+}
+
 /// Lets the event loop turn if the running fiber has been busy for long. Without a runtime, as in the simulator, there is
 /// no loop, and the time must not matter.
 pub(crate) fn share() {
@@ -193,6 +203,14 @@ mod tests {
             clock.update(|now| now + STEP);
             with_running(|running| running.unwrap().share(|| clock.get()));
         }
+    }
+
+    #[tokio::test]
+    async fn other_tasks_run_while_a_fiber_waits_for_blocking_work() {
+        let (sender, receiver) = std::sync::mpsc::channel();
+        let body = move || offload(move || receiver.recv_timeout(Duration::from_secs(10)));
+        let fiber = Fiber::new(1 << 20, body).unwrap();
+        assert_eq!(tokio::join!(biased; fiber, async { sender.send(7) }), (Ok(7), Ok(())));
     }
 
     fn round_trip() {

@@ -6,8 +6,8 @@
 //!
 //! The files have no name, so nobody else can open them, and a crash leaves nothing behind.
 
-use std::fs::File;
-use std::os::unix::fs::FileExt;
+mod file;
+
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -15,8 +15,9 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use bytes::{Buf, BufMut, Bytes};
 use parking_lot::Mutex;
 
-use crate::error::{Error, Result, bail, error};
+use crate::error::{Error, Result, error};
 use crate::fiber;
+use file::Appended;
 
 /// Size in bytes from which a block is written.
 const BLOCK_BYTES: usize = 16 << 10;
@@ -36,8 +37,7 @@ pub(crate) struct TempSpace {
 #[derive(Debug)]
 pub(crate) struct TempFile {
     space: Arc<TempSpace>,
-    file: File,
-    len: u64,
+    file: Appended,
 }
 
 /// Pairs in a file, sorted by their keys.
@@ -69,8 +69,8 @@ impl TempSpace {
 
     pub(crate) fn create(self: &Arc<Self>) -> Result<TempFile> {
         let folder = self.settings.lock().0.clone();
-        let file = tempfile::tempfile_in(folder).map_err(|error| self.failed(&error))?;
-        Ok(TempFile { space: self.clone(), file, len: 0 })
+        let file = Appended::create(folder).map_err(|error| self.failed(&error))?;
+        Ok(TempFile { space: self.clone(), file })
     }
 
     fn failed(&self, error: &std::io::Error) -> Error {
@@ -123,9 +123,8 @@ impl TempFile {
     /// Returns the pairs of a block; none after the last one.
     pub(crate) fn read_block(&self, run: &Run, at: usize) -> Result<Vec<(Bytes, Bytes)>> {
         let Some((offset, len)) = run.blocks.get(at) else { return Ok(Vec::new()) };
-        let mut block = vec![0; *len];
-        self.file.read_exact_at(&mut block, *offset).map_err(|error| self.space.failed(&error))?;
-        let (mut rest, mut pairs) = (Bytes::from(block), Vec::new());
+        let mut rest = self.file.read(*offset, *len).map_err(|error| self.space.failed(&error))?;
+        let mut pairs = Vec::new();
         while !rest.is_empty() {
             pairs.push(take_pair(&mut rest).ok_or_else(damaged)?);
         }
@@ -135,35 +134,33 @@ impl TempFile {
     /// Releases the space after a run, or all of it.
     pub(crate) fn keep_until(&mut self, last: Option<&Run>) {
         let block = last.and_then(|it| it.blocks.last());
-        self.truncate(block.map_or(0, |(offset, len)| offset + *len as u64));
-    }
-
-    fn truncate(&mut self, len: u64) {
-        if len < self.len && self.file.set_len(len).is_ok() {
-            self.space.used.fetch_sub(self.len - len, Ordering::Relaxed);
-            self.len = len;
+        let (kept, len) = (block.map_or(0, |(offset, len)| offset + *len as u64), self.file.len());
+        if kept < len && self.file.truncate(kept).is_ok() {
+            self.space.used.fetch_sub(len - kept, Ordering::Relaxed);
         }
     }
 
     /// Returns the offset of the bytes.
     fn append(&mut self, bytes: &[u8]) -> Result<u64> {
-        let (offset, len, limit) = (self.len, bytes.len() as u64, self.space.settings.lock().1);
-        self.len += len;
-        if self.space.used.fetch_add(len, Ordering::Relaxed) + len > limit {
-            self.truncate(offset);
-            bail!(
+        let (offset, len, limit) =
+            (self.file.len(), bytes.len() as u64, self.space.settings.lock().1);
+        let appended = match self.space.used.fetch_add(len, Ordering::Relaxed) + len <= limit {
+            true => self.file.append(bytes).map_err(|error| self.space.failed(&error)),
+            false => Err(error!(
                 OutOfMemory,
                 "Temporary files need more than {limit} bytes; do less at once, or raise --temp-space"
-            );
+            )),
+        };
+        if appended.is_err() {
+            self.space.used.fetch_sub(len, Ordering::Relaxed);
         }
-        self.file.write_all_at(bytes, offset).map_err(|error| self.space.failed(&error))?;
-        Ok(offset)
+        appended.map(|()| offset)
     }
 }
 
 impl Drop for TempFile {
     fn drop(&mut self) {
-        self.space.used.fetch_sub(self.len, Ordering::Relaxed);
+        self.space.used.fetch_sub(self.file.len(), Ordering::Relaxed);
     }
 }
 

@@ -64,7 +64,7 @@ impl<'p> Groups<'p> {
     /// Begins a group without rows, and returns its number.
     pub(super) fn begin(&mut self, key: Vec<u8>, first_row: Vec<Value>) -> Result<usize> {
         let number = self.first_rows.len();
-        self.memory.add(key.len() + self.calls.len() * size_of::<State>())?;
+        self.memory.add(key.capacity() + self.calls.len() * size_of::<State>())?;
         self.memory.add_row(&first_row)?;
         self.numbers.insert(key, number);
         self.first_rows.push(first_row);
@@ -143,12 +143,16 @@ impl<'p> Groups<'p> {
                 let key = [&at.to_be_bytes()[..], &key].concat();
                 return deferred.add(key, vec![arguments.swap_remove(0), at.into()]);
             }
+            let bytes = key.capacity();
             if !self.states[at].seen.insert(key) {
                 return Ok(());
             }
+            if !call.function.collects() {
+                self.memory.add(bytes)?;
+            }
         }
         let sort_key = executor.sort_key(&call.order)?;
-        if call.is_distinct || call.function.collects() {
+        if call.function.collects() {
             self.memory
                 .add(sort_key.len() + arguments.iter().map(Value::memory_bytes).sum::<usize>())?;
         }

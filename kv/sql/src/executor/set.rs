@@ -32,7 +32,7 @@ impl<'a> Executor<'a> {
                 spill(&mut partners, spilled.get_or_insert_with(|| executor.sorter(None)))?;
             }
             let key = executor.key_of(slots);
-            let (bytes, count) = (key.len(), partners.entry(key).or_default());
+            let (bytes, count) = (key.capacity(), partners.entry(key).or_default());
             *count += 1;
             if *count == 1 { memory.add(bytes) } else { Ok(()) }
         })?;

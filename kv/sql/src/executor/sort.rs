@@ -47,7 +47,7 @@ impl<'a> Executor<'a> {
         let wants_more = self.run(input, &mut |executor| {
             let key = executor.key_of(slots);
             if count == 0 && !memory.is_beyond(SEEN_SHARE) {
-                let bytes = key.len();
+                let bytes = key.capacity();
                 return Ok(!seen.insert(key) || memory.add(bytes).and_then(|()| consume(executor))?);
             }
             if !seen.contains(&key) {

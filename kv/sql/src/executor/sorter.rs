@@ -154,7 +154,7 @@ pub(super) fn decode(row: &[u8]) -> Result<Vec<Value>> {
 }
 
 pub(super) fn account(memory: &mut Reservation, (key, row): &Keyed) -> Result<()> {
-    memory.add(key.len()).and_then(|()| memory.add_row(row))
+    memory.add(key.capacity()).and_then(|()| memory.add_row(row))
 }
 
 impl Sorted {

@@ -27,11 +27,14 @@ const PAGE_BYTES_MAX: usize = 4 << 20;
 /// An entry with the number of its write.
 type Numbered = (usize, Entry);
 
+/// The key of a write, the entry that it replaced, and the bytes of the buffer before it.
+type Undo = (Bytes, Option<Numbered>, usize);
+
 #[derive(Debug)]
 pub(super) struct Buffer {
     entries: BTreeMap<Bytes, Numbered>,
-    /// For each write in memory: its key, the entry that it replaced, and `bytes` before it.
-    undo: Vec<(Bytes, Option<Numbered>, usize)>,
+    /// One for each write in memory.
+    undo: Vec<Undo>,
     /// The number of the first write in memory.
     first: usize,
     /// Approximate memory of all writes, also of replaced ones, and its limit.
@@ -84,14 +87,14 @@ impl Buffer {
 
     pub(super) fn insert(&mut self, key: Bytes, entry: Entry) -> Result<()> {
         let is_notable = self.bytes > ASSURED_BYTES.min(self.bytes_max / 4);
-        if self.bytes > self.bytes_max || is_notable && self.loan.pool().wants_back(self.bytes) {
+        if self.bytes > self.bytes_max || is_notable && self.loan.pool().wants_back(self.held()) {
             self.spill()?;
         }
         let before = self.bytes;
         self.bytes += ENTRY_BYTES + key.len() + entry.value.as_ref().map_or(0, Bytes::len);
-        self.loan.resize(self.bytes);
         let numbered = (self.mark(), entry);
         self.undo.push((key.clone(), self.entries.insert(key, numbered), before));
+        self.loan.resize(self.held());
         Ok(())
     }
 
@@ -138,7 +141,7 @@ impl Buffer {
                 None => self.entries.remove(&key),
             };
         }
-        self.loan.resize(self.bytes);
+        self.loan.resize(self.held());
         self.first = self.first.min(mark);
         self.segments.retain_mut(|it| it.undo_to(mark));
         if self.segments.is_empty() {
@@ -146,6 +149,11 @@ impl Buffer {
         }
         // A write of a segment that has failed is released too.
         self.file.iter_mut().for_each(|it| it.keep_until(self.segments.last().map(|it| &it.run)));
+    }
+
+    /// Returns its memory with that of the undo log, which its own limit leaves out.
+    fn held(&self) -> usize {
+        self.bytes + self.undo.capacity() * size_of::<Undo>()
     }
 
     /// Moves the writes in memory to the file. If that fails, they stay.
@@ -168,7 +176,7 @@ impl Buffer {
         self.segments.push(Segment::write(file, numbers, pairs)?);
         (self.first, self.bytes) = (self.mark(), 0);
         self.entries.clear();
-        self.undo.clear();
+        self.undo = Vec::new();
         Ok(())
     }
 }
