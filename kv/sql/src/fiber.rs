@@ -11,6 +11,7 @@
 //! and take turns for it. So a short statement is delayed as little by a hundred of them as by one.
 
 use std::cell::{Cell, RefCell};
+use std::cmp::Ordering;
 use std::io;
 use std::pin::{Pin, pin};
 use std::ptr::NonNull;
@@ -24,6 +25,9 @@ use tokio::runtime::Handle;
 
 /// Time after which a statement is long, and that the long ones of a thread get in each round.
 const SLICE: Duration = Duration::from_millis(1);
+
+/// Number of comparisons after which a sort calls [`share`].
+const COMPARED_PER_SHARE: usize = 4096;
 
 thread_local! {
     /// The fiber that runs on this thread. It points into that fiber's stack.
@@ -179,6 +183,18 @@ pub(crate) fn offload<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'stat
 /// no loop, and the time must not matter.
 pub(crate) fn share() {
     with_running(|running| running.into_iter().for_each(|it| it.share(Instant::now)));
+}
+
+/// Sorts stably, and lets other fibers run meanwhile.
+pub(crate) fn sort_by<T>(items: &mut [T], compare: impl Fn(&T, &T) -> Ordering) {
+    let mut compared = 0_usize;
+    items.sort_by(|a, b| {
+        compared += 1;
+        if compared.is_multiple_of(COMPARED_PER_SHARE) {
+            share();
+        }
+        compare(a, b)
+    });
 }
 
 /// Tells that the running fiber begins another statement.

@@ -5,9 +5,9 @@
 
 use std::collections::{BTreeMap, BTreeSet, btree_map};
 
-use super::Executor;
 use super::memory::Reservation;
 use super::sorter::Sorter;
+use super::{Executor, Resources};
 use crate::codec::key;
 use crate::datum::Value;
 use crate::error::{Result, error};
@@ -17,12 +17,17 @@ use crate::plan::{AggregateCall, Slot};
 /// Groups take this part of a statement's memory.
 const MEMORY_SHARE: usize = 4;
 
+/// Bytes of kept values from which they are joined on another thread.
+const LARGE_BYTES: usize = 256 << 10;
+
 /// State of one aggregate in one group.
 #[derive(Default)]
 struct State {
     accumulator: Accumulator,
     /// The arguments that were added, under `DISTINCT`.
     seen: BTreeSet<Vec<u8>>,
+    /// Bytes of the values that it keeps.
+    collected: usize,
 }
 
 /// Groups, which are numbered in the order in which they began.
@@ -117,7 +122,14 @@ impl<'p> Groups<'p> {
         executor.restore(self.kept, &std::mem::take(&mut self.first_rows[group]));
         let states = &mut self.states[group * self.calls.len()..];
         for (AggregateCall { function, result, .. }, state) in self.calls.iter().zip(states) {
-            let mut value = std::mem::take(state).accumulator.result(function, &result.ty)?;
+            let State { mut accumulator, collected, .. } = std::mem::take(state);
+            let mut value = if collected < LARGE_BYTES {
+                accumulator.result(function, &result.ty)?
+            } else {
+                let (function, ty) = (function.clone(), result.ty.clone());
+                let Resources { store, interrupt, .. } = executor.resources;
+                store.compute(interrupt, move || accumulator.result(&function, &ty))??
+            };
             if let Aggregate::Concat(_) = function {
                 value = executor.cut_concatenation(value)?;
             }
@@ -153,8 +165,9 @@ impl<'p> Groups<'p> {
         }
         let sort_key = executor.sort_key(&call.order)?;
         if call.function.collects() {
-            self.memory
-                .add(sort_key.len() + arguments.iter().map(Value::memory_bytes).sum::<usize>())?;
+            let bytes = sort_key.len() + arguments.iter().map(Value::memory_bytes).sum::<usize>();
+            self.memory.add(bytes)?;
+            self.states[at].collected += bytes;
         }
         let accumulator = &mut self.states[at].accumulator;
         Ok(accumulator.add(&call.function, &call.result.ty, arguments.swap_remove(0), sort_key)?)

@@ -17,6 +17,7 @@ use super::{Evaluator, Executor};
 use crate::codec::key;
 use crate::datum::Value;
 use crate::error::Result;
+use crate::fiber;
 use crate::plan::{Expr, Plan, Slot};
 use partial::PartialKeys;
 
@@ -108,7 +109,7 @@ impl HashTable {
         let rows = self.in_memory(&Some(Vec::new()));
         let order = self.order.get_or_init(|| {
             let mut order: Vec<usize> = (0..rows.len()).collect();
-            order.sort_by(|a, b| {
+            fiber::sort_by(&mut order, |a, b| {
                 let (a, b) = (&rows[*a][0], &rows[*b][0]);
                 a.compare(b).unwrap_or_else(|| b.is_null().cmp(&a.is_null()))
             });

@@ -16,9 +16,6 @@ use crate::spill::{Run, TempFile, TempSpace, damaged};
 /// A sorter takes this part of a statement's memory. Sorting that much does not delay an interrupt for long.
 const MEMORY_SHARE: usize = 8;
 
-/// Number of comparisons after which a sort lets other sessions run.
-const COMPARED_PER_PAUSE: usize = 4096;
-
 /// Memory of the rows that are taken from a file at once.
 const BATCH_BYTES: usize = 2 << 20;
 
@@ -109,14 +106,7 @@ impl Sorter {
     }
 
     fn sort(&mut self) {
-        let mut compared = 0_usize;
-        self.rows.sort_by(|a, b| {
-            compared += 1;
-            if compared.is_multiple_of(COMPARED_PER_PAUSE) {
-                fiber::share();
-            }
-            a.0.cmp(&b.0)
-        });
+        fiber::sort_by(&mut self.rows, |a, b| a.0.cmp(&b.0));
         self.rows.truncate(self.limit);
         if let Some((key, _)) = self.rows.get(self.limit - 1) {
             self.threshold = Some(key.clone());
