@@ -7,7 +7,7 @@
 //!
 //! Code that may run in a fiber must not hold a blocking lock while it [`wait`]s, and calls [`share`] during long work.
 //!
-//! A statement that has been busy for a [`SLICE`] is long. All long ones of a thread share one slice in each round of the loop,
+//! A statement that has been busy for [`LONG`] is long. All long ones of a thread share one [`SLICE`] in each round of the loop,
 //! and take turns for it. So a short statement is delayed as little by a hundred of them as by one.
 
 use std::cell::{Cell, RefCell};
@@ -23,8 +23,11 @@ use corosensei::stack::DefaultStack;
 use corosensei::{Coroutine, CoroutineResult, Yielder};
 use tokio::runtime::Handle;
 
-/// Time after which a statement is long, and that the long ones of a thread get in each round.
-const SLICE: Duration = Duration::from_millis(1);
+/// Time after which a statement is long.
+const LONG: Duration = Duration::from_millis(1);
+
+/// Time that the long statements of a thread get in each round. Each round trip of a short one waits for it twice.
+const SLICE: Duration = Duration::from_micros(100);
 
 /// Number of comparisons after which a sort calls [`share`].
 const COMPARED_PER_SHARE: usize = 4096;
@@ -132,7 +135,7 @@ impl Running<'_> {
         self.busy.update(|(statement, resumed)| (statement + time, resumed + time));
         // A client that sends statements without a pause counts as one long statement.
         let (statement, resumed) = self.busy.get();
-        if statement.max(resumed) < SLICE || Handle::try_current().is_err() {
+        if statement.max(resumed) < LONG || Handle::try_current().is_err() {
             return;
         }
         let work = LONG_WORK.with(Rc::clone);
@@ -209,7 +212,7 @@ mod tests {
 
     use super::*;
 
-    const STEP: Duration = Duration::from_micros(100);
+    const STEP: Duration = Duration::from_micros(20);
 
     /// A clock that only work advances.
     type Clock = Rc<Cell<Instant>>;
@@ -233,7 +236,7 @@ mod tests {
         wait(&Handle::current(), yield_now());
     }
 
-    /// Runs 20 statements of 100 ms that wait after every `steps`, beside a session with short ones. Returns the time of
+    /// Runs 20 statements of 20 ms that wait after every `steps`, beside a session with short ones. Returns the time of
     /// its slowest one once the others count as long, and the time between the ends of the first and the last of those.
     async fn short_beside_long(steps: u32) -> (Duration, Duration) {
         let clock = Rc::new(Cell::new(Instant::now()));
@@ -259,7 +262,7 @@ mod tests {
                 clock.get() - began
             };
             let times: Vec<_> = (0..200).map(statement).collect();
-            *times[20..].iter().max().unwrap()
+            *times[60..].iter().max().unwrap()
         };
         let slowest = spawn(Box::new(short)).await.unwrap();
         let ends = futures_util::future::try_join_all(long).await.unwrap();
@@ -268,10 +271,10 @@ mod tests {
 
     #[tokio::test]
     async fn long_statements_share_one_slice_of_a_round_evenly() {
-        for steps in [1000, 5] {
+        for steps in [1000, 4] {
             let (slowest, spread) = LocalSet::new().run_until(short_beside_long(steps)).await;
             assert!(slowest <= 5 * SLICE, "{steps} steps: a short statement took {slowest:?}");
-            assert!(spread <= 200 * SLICE, "{steps} steps: the long ones ended {spread:?} apart");
+            assert!(spread <= 100 * LONG, "{steps} steps: the long ones ended {spread:?} apart");
         }
     }
 }
