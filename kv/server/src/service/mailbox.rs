@@ -91,6 +91,11 @@ impl Mailbox {
         })
     }
 
+    /// Whether a read of any range sees a single moment, which one in several pages would not.
+    pub(crate) fn reads_one_moment(&self) -> bool {
+        self.service.direct.is_some()
+    }
+
     /// Counts without an atomic addition: a read that a script's thread counts at the same time may be lost.
     fn count_read(&self) {
         self.reads.store(self.reads.load(Ordering::Relaxed) + 1, Ordering::Relaxed);

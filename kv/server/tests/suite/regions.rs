@@ -126,6 +126,25 @@ fn spread(cluster: &Cluster) {
 }
 
 #[test]
+fn keys_lists_each_match_once_over_several_pages() {
+    let cluster = Cluster::start(3, &FLAGS);
+    spread(&cluster);
+    let mut client = cluster.client(1);
+    // Together they fill two pages, which end within regions.
+    let name = |at: usize| format!("{}{at:03}{}", ["a", "m", "z"][at / 50], "-".repeat(60_000));
+    for database in [0, 3] {
+        assert_eq!(client.run(&format!("SELECT {database}")), "OK");
+        (0..150).for_each(|at| assert_eq!(client.run(&format!("SET {} v", name(at))), "OK"));
+        for (pattern, step) in [("*", 1), ("???0*", 10)] {
+            let names: Vec<_> =
+                (0..150).step_by(step).map(|at| format!("{:?}", name(at))).collect();
+            let listed = client.run(&format!("KEYS {pattern}"));
+            assert!(listed == format!("[{}]", names.join(", ")), "{}", listed.replace('-', ""));
+        }
+    }
+}
+
+#[test]
 fn clients_of_any_store_use_keys_of_all_regions() {
     let cluster = Cluster::start(3, &FLAGS);
     spread(&cluster);

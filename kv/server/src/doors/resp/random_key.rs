@@ -6,7 +6,7 @@
 
 use bytes::{Bytes, BytesMut};
 use engine::Direction;
-use node::{Op, RequestError, Response, Scan, end_of_prefix};
+use node::{RequestError, Scan, end_of_prefix};
 use proto::resp::{Command, Writer};
 use rand::seq::IndexedRandom;
 use types::layout;
@@ -85,11 +85,6 @@ async fn keys(
     let pairs_max = if direction == Direction::Forward { PAGE_KEYS } else { 1 };
     let scan =
         Scan { cf, start, end, direction, keys_only: true, pairs_max, bytes_max: usize::MAX };
-    match session.execute(Op::Scan(scan)).await?.pop() {
-        Some(Response::Page { pairs, .. }) => {
-            Ok(pairs.into_iter().map(|(key, _)| key.slice(first.len()..)).collect())
-        }
-        Some(Response::Failed(failure)) => Err(RequestError::Refused(failure.to_string())),
-        _ => Err(RequestError::lost()),
-    }
+    let (pairs, _) = session.page(scan).await?;
+    Ok(pairs.into_iter().map(|(key, _)| key.slice(first.len()..)).collect())
 }

@@ -1,9 +1,11 @@
 //! `KEYS` and `SCAN`.
 
 use bytes::{Bytes, BytesMut};
+use engine::{Cf, Direction};
 use node::format::KEY_BYTES_MAX;
 use node::{
-    Chunk, Command as NodeCommand, Cursor, Op, Read, RequestError, Response, Walk, end_of_prefix,
+    Chunk, Command as NodeCommand, Cursor, Op, Read, RequestError, Response, Scan, Walk,
+    end_of_prefix,
 };
 use proto::resp::{Command, Writer, parse_integer};
 use types::{glob, layout};
@@ -19,6 +21,10 @@ const SCAN_KEYS_MAX: usize = 100_000;
 
 /// Maximum size in bytes of the keys that one `SCAN` examines.
 const SCAN_BYTES_MAX: usize = 16 << 20;
+
+/// Limits of the keys that `KEYS` examines at a time, if it reads them in pages.
+const PAGE_KEYS: usize = 32_768;
+const PAGE_BYTES: usize = 4 << 20;
 
 /// `KEYS pattern`
 pub(super) fn keys(session: &mut Session<'_>, command: &Command, _: &mut Writer<'_>) -> Answer {
@@ -68,24 +74,71 @@ pub(super) async fn run_scan(
     mut scan: KeyScan,
     output: &mut BytesMut,
 ) -> bool {
-    let read = scan.begin(session).await;
-    match session.execute(Op::from(Chunk::from(vec![read]))).await {
-        Ok(responses) => scan.write(&responses[0], session, output).await,
-        Err(error) => {
-            write_error(&error, &mut Writer::new(output, session.version));
-            false
+    let listed = if scan.count.is_none() && !session.mailbox.reads_one_moment() {
+        scan.all_in_pages(session).await.map(|names| {
+            write_names(&names, &mut Writer::new(output, session.version));
+            true
+        })
+    } else {
+        let read = scan.begin(session).await;
+        match session.execute(Op::from(Chunk::from(vec![read]))).await {
+            Ok(responses) => Ok(scan.write(&responses[0], session, output).await),
+            Err(error) => Err(error),
         }
-    }
+    };
+    listed
+        .inspect_err(|it| write_error(it, &mut Writer::new(output, session.version)))
+        .unwrap_or(false)
+}
+
+fn write_names(names: &[Bytes], writer: &mut Writer<'_>) {
+    writer.array(names.len());
+    names.iter().for_each(|name| writer.bulk(name));
 }
 
 impl KeyScan {
-    /// Returns the command that reads the keys to examine.
-    pub(super) async fn begin(&mut self, session: &mut Session<'_>) -> NodeCommand {
-        // A pattern that begins with literal text matches only keys with that prefix.
+    /// Returns the keys that can match. A pattern that begins with literal text matches only those with that prefix.
+    fn range(&self) -> (Cf, Bytes, Option<Bytes>) {
         let prefix = self.pattern.as_ref().map(|it| glob::prefix(it)).unwrap_or_default();
         let (cf, mut start) = layout::key(self.database, &prefix.into());
         start.truncate(KEY_BYTES_MAX);
         let end = end_of_prefix(&start);
+        (cf, start, end)
+    }
+
+    /// Returns the names that match the pattern.
+    fn matching(&self, pairs: &[(Bytes, Bytes)]) -> impl Iterator<Item = Bytes> {
+        let prefix_bytes = layout::bounds(self.database).1.len();
+        let names = pairs.iter().map(move |(key, _)| key.slice(prefix_bytes..));
+        names.filter(|name| self.pattern.as_ref().is_none_or(|it| glob::matches(it, name)))
+    }
+
+    /// Returns all names that match. No request has more than a page, so neither its memory nor its time grows with the data.
+    async fn all_in_pages(&self, session: &mut Session<'_>) -> Result<Vec<Bytes>, RequestError> {
+        let ((cf, mut start, end), mut found) = (self.range(), Vec::new());
+        loop {
+            let scan = Scan {
+                cf,
+                start,
+                end: end.clone(),
+                direction: Direction::Forward,
+                keys_only: true,
+                pairs_max: PAGE_KEYS,
+                bytes_max: PAGE_BYTES,
+            };
+            let (mut pairs, has_more) = session.page(scan).await?;
+            // The next page begins with it.
+            let next = pairs.pop_if(|_| has_more);
+            // A slice could keep its whole page in memory.
+            found.extend(self.matching(&pairs).map(|name| Bytes::copy_from_slice(&name)));
+            let Some((next, _)) = next else { return Ok(found) };
+            start = next;
+        }
+    }
+
+    /// Returns the command that reads the keys to examine.
+    pub(super) async fn begin(&mut self, session: &mut Session<'_>) -> NodeCommand {
+        let (cf, start, end) = self.range();
         let cursor = match (self.cursor, self.count) {
             (Some(cursor), _) => cursor,
             (None, None) => Cursor::default(),
@@ -119,13 +172,7 @@ impl KeyScan {
             Some(((next, _), pairs)) if *has_more => (pairs, Some(next)),
             _ => (&pairs[..], None),
         };
-        let prefix_bytes = layout::bounds(self.database).1.len();
-        let mut names: Vec<Bytes> =
-            pairs.iter().map(|(key, _)| key.slice(prefix_bytes..)).collect();
-        names.retain(|name| {
-            self.pattern.as_ref().is_none_or(|pattern| glob::matches(pattern, name))
-        });
-        let names = self.of_kind(session, names).await;
+        let names = self.of_kind(session, self.matching(pairs).collect()).await;
         let mut writer = Writer::new(output, session.version);
         let Ok(names) = names.inspect_err(|error| write_error(error, &mut writer)) else {
             return false;
@@ -135,8 +182,7 @@ impl KeyScan {
             writer.array(2);
             writer.bulk(next.to_string().as_bytes());
         }
-        writer.array(names.len());
-        names.iter().for_each(|name| writer.bulk(name));
+        write_names(&names, &mut writer);
         true
     }
 

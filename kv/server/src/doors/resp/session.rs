@@ -5,7 +5,9 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use bytes::{Bytes, BytesMut};
-use node::{Chunk, Command as NodeCommand, Op, Outcome, RegionView, RequestError, Response, Time};
+use node::{
+    Chunk, Command as NodeCommand, Op, Outcome, RegionView, RequestError, Response, Scan, Time,
+};
 use proto::outcome::{each, left_over};
 use proto::resp::{Command, Version, Writer};
 use proto::store::{outcome_bytes, response_bytes};
@@ -342,6 +344,18 @@ impl<'a> Session<'a> {
         self.is_leaderless = matches!(result, Err(RequestError::NoLeader));
         self.now = self.context.now();
         result
+    }
+
+    /// Returns the pairs of a scan, and whether a limit has ended it.
+    pub(super) async fn page(
+        &mut self,
+        scan: Scan,
+    ) -> Result<(Vec<(Bytes, Bytes)>, bool), RequestError> {
+        match self.execute_now(Op::Scan(scan)).await?.pop() {
+            Some(Response::Page { pairs, has_more }) => Ok((pairs, has_more)),
+            Some(Response::Failed(failure)) => Err(RequestError::Refused(failure.to_string())),
+            _ => Err(RequestError::lost()),
+        }
     }
 
     /// Executes a read at once if it needs neither disk access nor another store, and no command is
