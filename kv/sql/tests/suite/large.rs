@@ -149,7 +149,6 @@ fn statements_spill_while_others_hold_the_memory_of_the_server() {
         "SELECT d, COUNT(*) FROM t GROUP BY d",
         "SELECT a.id, b.id FROM t a JOIN t b ON a.s = b.s",
         "SELECT id, k IN (SELECT id * 3 FROM t) FROM t",
-        "SELECT id, k IN (SELECT id FROM t WHERE d > 1) FROM t",
     ];
     let plain = queries.map(|it| execute(&mut session, it).map(|_| run(&mut session, it)).unwrap());
     execute(&mut holder, "BEGIN; INSERT INTO wide VALUES (REPEAT('x', 1000000))").unwrap();
@@ -162,6 +161,36 @@ fn statements_spill_while_others_hold_the_memory_of_the_server() {
     assert_eq!(queries.map(|it| run(&mut session, it)), plain);
     execute(&mut holder, "ROLLBACK").unwrap();
     assert_eq!([status(&mut session, "memory"), status(&mut session, "temp")], [0, 0]);
+}
+
+#[test]
+fn the_table_that_replaces_lookups_spills_on_a_server_without_memory() {
+    /// Keeps the rows, and the size of the temporary files at the last one.
+    struct Watcher(Session, Vec<Vec<Value>>, usize);
+    impl Sink for Watcher {
+        fn columns(&mut self, _: Vec<ResultColumn>) -> sql::Result<()> {
+            Ok(())
+        }
+        fn row(&mut self, row: &[Value]) -> sql::Result<()> {
+            self.1.push(row.to_vec());
+            self.2 = status(&mut self.0, "temp");
+            Ok(())
+        }
+    }
+    let options = Options { query_bytes_max: 4 << 20, ..Options::default() };
+    let server = Stores::new(64).server(options, |_| true);
+    let mut session = connect(&server);
+    execute(&mut session, NUMBERS).unwrap();
+    let query =
+        b"SELECT a.n, b.n, t.s FROM n a JOIN n b JOIN n c LEFT JOIN t ON t.k = 9 * a.n + b.n + c.n";
+    let [plain, spilled] = [1 << 30, 0].map(|bytes| {
+        server.set_server_memory(bytes);
+        let mut watcher = Watcher(connect(&server), Vec::new(), 0);
+        session.execute_text(query, &mut watcher).unwrap();
+        watcher
+    });
+    assert!(plain.2 == 0 && spilled.2 > 0, "{} and {} bytes in files", plain.2, spilled.2);
+    assert!(plain.1 == spilled.1);
 }
 
 #[test]
