@@ -345,9 +345,11 @@ impl<M: StateMachine> Store<M> {
         let (snapshot, last) = (incoming.snapshot, incoming.meta.last);
         peer.received = Some(snapshot);
         peer.staged = Some(Box::new(incoming.meta));
+        // An installed snapshot stays pending until the log is durable, and raft ignores a second copy of it.
+        let is_repeated = peer.node.pending_snapshot() == Some(last);
         let _ = peer.node.step(message);
         self.dirty.insert(region);
-        let takes = peer.node.pending_snapshot() == Some(last);
+        let takes = !is_repeated && peer.node.pending_snapshot() == Some(last);
         if !takes {
             // Its log already has the entries, or there is a newer leader.
             let staged = peer.staged.take();

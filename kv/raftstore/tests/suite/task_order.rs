@@ -4,7 +4,9 @@ use peerproto::peer::{Peer, PeerBody, Region};
 use raftstore_testkit::{Net, REGION, region};
 use tinykv_raftstore::{Task, format};
 
-use crate::script::{RIGHT, change, linked, only_appends_of_first, pass, resume, split, split_off};
+use crate::script::{
+    RIGHT, change, linked, linked_with, only_appends_of_first, pass, resume, split, split_off,
+};
 
 /// The repair's snapshot is from after a merge, and has the keys of the part too.
 #[test]
@@ -24,6 +26,28 @@ fn a_repair_waits_for_a_split_that_the_applier_has() {
     pass(&mut net, 150);
     assert_eq!(net.host(3).data(), ["z=."]);
     assert_eq!(net.host(3).status(REGION).region.end, "");
+}
+
+#[test]
+fn a_snapshot_that_comes_again_before_its_log_is_durable_repairs_and_blocks_no_later_one() {
+    let mut net = linked_with(|config| config.log_entries_max = 2);
+    let miss = |net: &mut Net, command| {
+        net.hold(|it| it.to.store.0 == 3);
+        (0..20).for_each(|_| net.propose(1, command));
+        net.tick(1, 3);
+        net.hold(|_| false);
+        pass(net, 30);
+    };
+    net.host(3).is_log_paused = true;
+    miss(&mut net, "a+.");
+    assert_eq!(net.host(3).store.metrics().snapshots_installed, 1);
+    net.host(3).store.found_damaged(REGION, "a bad block".to_owned());
+    pass(&mut net, 3);
+    net.host(3).is_log_paused = false;
+    pass(&mut net, 3);
+    assert!(!net.host(3).store.is_data_damaged(REGION));
+    miss(&mut net, "b+.");
+    assert_eq!((net.host(3).data(), net.host(3).data().len()), (net.host(1).data(), 2));
 }
 
 #[test]
