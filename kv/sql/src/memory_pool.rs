@@ -1,7 +1,7 @@
 //! The memory that all statements and transactions of a server share: [`MemoryPool`].
 //!
-//! A holder spills once it has more than is still free. So one alone gets half of the pool, `n` equal ones get a share of
-//! `n + 1` each, and a newcomer always finds room. Nobody waits for memory or is refused it: what cannot spill only leaves
+//! A holder spills once it has more than is still free. So one alone gets half of the pool, each of `n` equal ones
+//! gets `1 / (n + 1)` of it, and a newcomer always finds room. Nobody waits for memory or is refused it: what cannot spill only leaves
 //! less to the others.
 
 use std::sync::Arc;
@@ -13,7 +13,7 @@ pub(crate) const DEFAULT_BYTES: usize = 1 << 30;
 /// Bytes that a holder may keep whatever the others have. Smaller runs would take more memory to merge than they save.
 pub(crate) const ASSURED_BYTES: usize = 1 << 20;
 
-/// Loans are rounded down to a multiple of this, so small statements never touch the shared counter.
+/// The pool counts loans in whole multiples of this, so small statements never touch the shared counter.
 const STEP_BYTES: usize = 64 << 10;
 
 #[derive(Debug)]
@@ -60,13 +60,17 @@ impl Loan {
         &self.pool
     }
 
+    pub(crate) fn bytes(&self) -> usize {
+        self.bytes
+    }
+
     pub(crate) fn resize(&mut self, bytes: usize) {
-        let bytes = bytes - bytes % STEP_BYTES;
-        if bytes != self.bytes {
+        let [before, after] = [self.bytes, bytes].map(|it| it - it % STEP_BYTES);
+        if after != before {
             // It wraps around, so this also subtracts.
-            self.pool.lent.fetch_add(bytes.wrapping_sub(self.bytes), Ordering::Relaxed);
-            self.bytes = bytes;
+            self.pool.lent.fetch_add(after.wrapping_sub(before), Ordering::Relaxed);
         }
+        self.bytes = bytes;
     }
 }
 

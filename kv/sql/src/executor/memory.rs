@@ -1,6 +1,6 @@
 //! Accounting of the memory of a statement: [`Reservation`].
 
-use std::cell::{Cell, RefCell};
+use std::cell::RefCell;
 use std::rc::Rc;
 use std::sync::Arc;
 
@@ -13,37 +13,25 @@ const ELEMENT_BYTES: usize = 48;
 
 /// A share of a statement's memory. It is given back when dropped.
 pub(super) struct Reservation {
-    total: Rc<Total>,
+    /// That of all reservations of the statement.
+    loan: Rc<RefCell<Loan>>,
     limit: usize,
     own: usize,
 }
 
-/// All reservations of a statement.
-struct Total {
-    bytes: Cell<usize>,
-    loan: RefCell<Loan>,
-}
-
-impl Total {
-    fn get(&self) -> usize {
-        self.bytes.get()
-    }
-
-    fn set(&self, bytes: usize) {
-        self.bytes.set(bytes);
-        self.loan.borrow_mut().resize(bytes);
-    }
-}
-
 impl Reservation {
     pub(super) fn new(pool: &Arc<MemoryPool>, limit: usize) -> Reservation {
-        let total = Total { bytes: Cell::new(0), loan: RefCell::new(pool.loan()) };
-        Reservation { total: Rc::new(total), limit, own: 0 }
+        Reservation { loan: Rc::new(RefCell::new(pool.loan())), limit, own: 0 }
     }
 
     /// Returns an empty reservation of the same statement.
     pub(super) fn sibling(&self) -> Reservation {
-        Reservation { total: self.total.clone(), limit: self.limit, own: 0 }
+        Reservation { loan: self.loan.clone(), limit: self.limit, own: 0 }
+    }
+
+    /// Returns the bytes of all reservations of the statement.
+    fn total(&self) -> usize {
+        self.loan.borrow().bytes()
     }
 
     /// Whether it should stop growing, for the sake of its own statement or of the others.
@@ -54,18 +42,18 @@ impl Reservation {
     /// Whether it has used up a share of the limit, or is a notable part of a statement that is near the limit.
     pub(super) fn fills(&self, share: usize) -> bool {
         self.own > self.limit / share
-            || self.total.get() > self.limit / 4 * 3 && self.own > self.limit / 64
+            || self.total() > self.limit / 4 * 3 && self.own > self.limit / 64
     }
 
     /// Whether it has more than its part of the server's memory.
     pub(super) fn crowds_server(&self) -> bool {
         self.own > ASSURED_BYTES.min(self.limit / 64)
-            && self.total.loan.borrow().pool().wants_back(self.own)
+            && self.loan.borrow().pool().wants_back(self.own)
     }
 
     /// Fails unless `bytes` more bytes fit within the limit.
     pub(super) fn check(&self, bytes: usize) -> Result<()> {
-        if self.total.get() + bytes > self.limit {
+        if self.total() + bytes > self.limit {
             bail!(
                 OutOfMemory,
                 "The statement needs more than {} bytes; add an index or a LIMIT, or raise --query-memory",
@@ -78,7 +66,8 @@ impl Reservation {
     /// Accounts for an element of a collection.
     pub(super) fn add(&mut self, bytes: usize) -> Result<()> {
         self.own += bytes + ELEMENT_BYTES;
-        self.total.set(self.total.get() + bytes + ELEMENT_BYTES);
+        let total = self.total() + bytes + ELEMENT_BYTES;
+        self.loan.borrow_mut().resize(total);
         self.check(0)
     }
 
@@ -89,6 +78,7 @@ impl Reservation {
 
 impl Drop for Reservation {
     fn drop(&mut self) {
-        self.total.set(self.total.get() - self.own);
+        let total = self.total() - self.own;
+        self.loan.borrow_mut().resize(total);
     }
 }
