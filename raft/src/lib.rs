@@ -14,6 +14,7 @@
 //! | `progress`, `inflights` | what a leader knows of a follower; flow control | 5.3 |
 //! | `raft_log` | the log: memory, storage, what is durable and what is applied | 5.3 |
 //! | `repair` | damaged entries, while nobody leads | |
+//! | `relay` | the log of a voter that cannot campaign | |
 //! | `snapshot` | snapshots for followers that are far behind | 7 |
 //! | [`confchange`], `reconfigure`, [`quorum`] | membership changes, joint majorities | 6, thesis 4 |
 //! | `transfer` | handing leadership over | thesis 3.10 |
@@ -108,6 +109,7 @@ mod raft_log;
 mod read_index;
 mod ready;
 mod reconfigure;
+mod relay;
 mod repair;
 mod replication;
 mod role;

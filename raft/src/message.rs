@@ -118,12 +118,13 @@ pub enum Body {
         /// The read may be served once this index is applied.
         index: Index,
     },
-    /// A member whose log is damaged, and who hears no leader, asks for copies.
+    /// A member that hears no leader asks for entries: copies of damaged ones, or the rest of a relayed log.
     RequestEntries {
-        /// The first damaged entry.
+        /// The first entry that it needs.
         first: Index,
     },
-    /// The answer to [`Body::RequestEntries`], from a member that need not lead.
+    /// The answer to [`Body::RequestEntries`], from a member that need not lead. A voter that cannot campaign also
+    /// sends it to a candidate whose log is behind.
     EntriesResponse {
         /// The sender's commit index.
         commit: Index,

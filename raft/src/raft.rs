@@ -110,8 +110,14 @@ impl<S: Storage> Raft<S> {
         }
         let from = message.from;
         match message.body {
-            Body::RequestPreVote { last } => self.on_vote_request(&message, last, false),
-            Body::RequestVote { last, transfer } => self.on_vote_request(&message, last, transfer),
+            Body::RequestPreVote { last } => {
+                self.on_vote_request(&message, last, false);
+                self.relay_log(from, last);
+            }
+            Body::RequestVote { last, transfer } => {
+                self.on_vote_request(&message, last, transfer);
+                self.relay_log(from, last);
+            }
             Body::PreVoteResponse(vote) => self.on_vote_response(from, vote, true),
             Body::VoteResponse(vote) => self.on_vote_response(from, vote, false),
             Body::Append { prev, commit, entries } => {
@@ -156,7 +162,7 @@ impl<S: Storage> Raft<S> {
             Body::ReadIndexResponse { token, index } => self.on_read_response(from, token, index),
             Body::RequestEntries { first } => self.on_entries_request(from, first),
             Body::EntriesResponse { prev_term, commit, entries } => {
-                self.on_entries_response(prev_term, commit, &entries)
+                self.on_entries_response(from, prev_term, commit, &entries)
             }
         }
         Ok(())

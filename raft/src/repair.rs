@@ -45,9 +45,10 @@ impl<S: Storage> Raft<S> {
         }
     }
 
-    /// Takes copies of damaged entries from a member that has committed up to `commit`.
+    /// Takes entries from a member that has committed up to `commit`: copies of damaged ones, or else relayed ones.
     pub(crate) fn on_entries_response(
         &mut self,
+        from: NodeId,
         prev_term: Term,
         commit: Index,
         entries: &Entries,
@@ -55,6 +56,9 @@ impl<S: Storage> Raft<S> {
         let log = &mut self.state.log;
         let first = log.first_faulty();
         let prev = EntryId { term: prev_term, index: entries.first_index().prev() };
+        if first.is_none() {
+            return self.take_relayed(from, prev, entries);
+        }
         log.repair_from_member(prev, entries, commit);
         if log.first_faulty() != first {
             crate::mark!("a damaged entry is fetched without a leader");

@@ -29,6 +29,7 @@ pub const PRODUCT: &[&str] = &[
     // raft
     "a campaign waits for a vote that is being written",
     "a candidate asks again in its term",
+    "a candidate gets entries from a voter that cannot campaign",
     "a committed change stands against a campaign",
     "a damaged entry is fetched without a leader",
     "a damaged entry is replaced by a copy",

@@ -8,6 +8,7 @@ mod damage;
 mod elections;
 mod leases_and_reads;
 mod membership;
+mod relay;
 mod replication;
 mod restarts;
 mod transfers;
