@@ -194,6 +194,7 @@ impl<S: Storage> Raft<S> {
     /// `learn_committed_change`, even if it does not count.
     pub(crate) fn on_vote_response(&mut self, voter: NodeId, vote: Vote, pre_vote: bool) {
         self.tell_committed(voter, vote);
+        self.state.log.bound_unknown_end(vote.committed);
         // stage 2aa
         let votes = match (&mut self.role, pre_vote) {
             (Role::PreCandidate(votes), true) | (Role::Candidate(votes), false) => votes,

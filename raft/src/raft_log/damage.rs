@@ -140,6 +140,20 @@ impl<S: Storage> RaftLog<S> {
         self.repair(entries, known);
     }
 
+    /// Lowers the bound of the last entry's unknown term, if an entry at or after its place is committed. Entries of a later
+    /// term before that one can never be committed, so no candidate needs them. The others may have compacted their copies.
+    pub(crate) fn bound_unknown_end(&mut self, committed: EntryId) {
+        let last = self.last.index;
+        let is_unknown = self.faulty.last() == Some(&last) && self.storage.term(last).is_err();
+        if !is_unknown || committed.index < last {
+            return;
+        }
+        // Terms do not go back within a log.
+        let mut before = (self.storage.first_index().prev().0..last.0).rev();
+        let known = before.find_map(|index| self.term(Index(index)).ok()).unwrap_or_default();
+        self.last.term = self.last.term.min(committed.term.max(known));
+    }
+
     /// Whether another log that has `prev` agrees with this one on all that is before the first damaged entry.
     fn is_continued_after(&self, prev: EntryId) -> bool {
         let intact = self.first_faulty().unwrap_or_default().prev();

@@ -360,3 +360,22 @@ fn a_guessed_term_commits_nothing() {
     member.hear(2, 3, Body::VoteResponse(vote));
     assert_eq!(member.node.committed(), Index(1));
 }
+
+/// Of three members one is gone, and one has compacted the entries that the third has lost with their terms. The third
+/// takes its present term for theirs, and so its log for the most up-to-date.
+#[test]
+fn an_unknown_end_before_a_committed_entry_does_not_block_an_election() {
+    let leads = |commit: u64| {
+        let mut config = stage_config(2);
+        config.pre_vote = true;
+        let storage = storage_of(&[1, 2, 3], &[1, 1, 2, 2, 2], hard_state(3, None, commit));
+        let mut cluster =
+            Cluster::from_members([with_an_unknown_end(), Member::new(config, storage)]);
+        cluster.ignore(|body| matches!(body, Body::RequestEntries { .. }));
+        cluster.isolate(3);
+        cluster.all_ticks(200);
+        cluster.role(2) == RoleKind::Leader
+    };
+    assert!(leads(4));
+    assert!(!leads(3), "a leader of term 3 may have committed another entry 4");
+}
