@@ -3,6 +3,9 @@
 //! A store does not start with a region that its engine has and its log has not, unless the region is just as a split has
 //! left it. A peer's own entries are applied only once they are durable, and its log with them. But a snapshot and the
 //! last entries of a merge come from elsewhere, and the engine may sync them while the wal is still writing.
+//!
+//! A removal waits too. It may be that of a split's peer which a new one has replaced. Without the new one's log, the next
+//! start would begin the old peer with what is left of its keys.
 
 use std::collections::VecDeque;
 
@@ -43,7 +46,7 @@ impl<M: StateMachine> TaskGate<M> {
             return;
         }
         for task in tasks.drain(..) {
-            let needs_log = matches!(task, Task::Install { .. } | Task::Finish { .. });
+            let needs_log = matches!(task, Task::Install { .. } | Task::Finish { .. } | Task::Destroy { .. });
             if needs_log && self.begun > durable {
                 mark!("a task waits until the log of a new peer is durable");
             }

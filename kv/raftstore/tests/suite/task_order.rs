@@ -1,6 +1,7 @@
 //! A snapshot and a removal both erase a range of keys. Neither may come after another region has got those keys.
 
 use peerproto::peer::{Peer, PeerBody, Region};
+use raft::NodeId;
 use raftstore_testkit::{Net, REGION, region};
 use tinykv_raftstore::{Task, format};
 
@@ -126,6 +127,27 @@ fn the_removal_of_an_empty_peer_does_not_erase_its_successor() {
     net.host(3).is_log_paused = false;
     pass(&mut net, 60);
     assert_eq!(net.host(3).data(), ["z=."]);
+}
+
+/// After a crash in the removal, the split's peer would begin again with a part of its keys.
+#[test]
+fn the_keys_of_a_replaced_peer_stay_until_the_log_knows_its_successor() {
+    let mut net = linked();
+    net.propose(1, "z+.");
+    net.host(3).is_applier_paused = true;
+    net.hold(|it| it.to.id == NodeId(31) || matches!(it.body, PeerBody::Chunk(_)));
+    split(&mut net);
+    pass(&mut net, 3);
+    net.host(3).is_log_paused = true;
+    change(&mut net, 31, true);
+    change(&mut net, 33, false);
+    pass(&mut net, 10);
+    assert!(net.host(3).store.region(RIGHT).is_some(), "a message has made the successor");
+    resume(&mut net, 3);
+    assert_eq!(net.host(3).data(), ["z=."]);
+    net.host(3).is_log_paused = false;
+    net.settle();
+    assert_eq!(net.host(3).data(), [""; 0]);
 }
 
 /// The repair of the target has the keys of a merge, in which the next split is.
