@@ -374,26 +374,53 @@ fn steps(store: &mut Store, keys: &[&'static str]) -> Vec<(u64, Vec<&'static str
     store.messages.drain(..).filter_map(step).collect()
 }
 
-/// The yield could arrive after the take, and end the hold that the chunk's write depends on.
-#[test]
-fn a_chunk_does_not_take_a_key_while_it_yields_it() {
-    let mut store = Store::open(0);
+/// The later keys of the chunk of [`refused_in_the_second_region`].
+const LATER: [&str; 2] = ["b-busy", "c-free"];
+
+fn held() -> Response {
+    Response::Held { time: Time(0), values: vec![None] }
+}
+
+/// Begins a write in three regions, of which the second refuses its take. Returns the id of the third one's.
+fn refused_in_the_second_region(store: &mut Store) -> u64 {
     [1, 2].into_iter().for_each(|other| store.node.announced(StoreId(other), true));
     let regions = [(1, ("a", "b")), (2, ("b", "c")), (3, ("c", "d"))];
     let regions = regions.map(|(id, range)| between(id, range, 1)).to_vec();
     store.hears(1, StoreMessage::Located { regions });
     let pairs = ["a-first", "b-busy", "c-free"].map(|key| (key.into(), Bytes::new())).to_vec();
     store.asks("write", Write::PutMany { cf: Cf::Default, pairs, expiry: Expiry::Never });
-    let held = || Response::Held { time: Time(0), values: vec![None] };
     let (_, first, _) = store.forwarded();
     store.hears(1, done(first, held()));
-    let later = ["b-busy", "c-free"];
-    let [(busy, _), (free, _)] = steps(&mut store, &later)[..] else { panic!("two takes") };
+    let [(busy, _), (free, _)] = steps(store, &LATER)[..] else { panic!("two takes") };
     store.hears(1, done(busy, Response::Failed(Failure::Conflict)));
+    free
+}
+
+/// The chunk that holds the busy key may be waiting for the one that was not yielded.
+#[test]
+fn a_chunk_whose_yield_fails_does_not_go_on_waiting() {
+    let freed_after = |answer: Response| {
+        let mut store = Store::open(0);
+        let free = refused_in_the_second_region(&mut store);
+        store.hears(1, done(free, held()));
+        let [_, (yielded, _)] = steps(&mut store, &LATER)[..] else { panic!("a take and a yield") };
+        store.hears(1, done(yielded, answer));
+        store.tick();
+        steps(&mut store, &LATER).iter().any(|(_, keys)| keys.contains(&"c-free"))
+    };
+    assert!(freed_after(Response::Failed(Failure::SeveralRegions)));
+    assert!(!freed_after(Response::Done));
+}
+
+/// The yield could arrive after the take, and end the hold that the chunk's write depends on.
+#[test]
+fn a_chunk_does_not_take_a_key_while_it_yields_it() {
+    let mut store = Store::open(0);
+    let free = refused_in_the_second_region(&mut store);
     // The two regions are merged.
     store.hears(1, StoreMessage::Located { regions: vec![between(2, ("b", "d"), 3)] });
     store.hears(1, done(free, held()));
-    let named: Vec<_> = steps(&mut store, &later).into_iter().map(|(_, keys)| keys).collect();
+    let named: Vec<_> = steps(&mut store, &LATER).into_iter().map(|(_, keys)| keys).collect();
     assert_eq!(named, [["b-busy"], ["c-free"]], "a take that waits, and a yield");
 }
 

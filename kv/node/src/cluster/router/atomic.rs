@@ -269,9 +269,13 @@ fn freeing(keys: &[Key], directory: &Directory) -> Vec<HoldAction> {
     settling(keys.iter().map(|key| Change { key: key.clone(), value: None }), directory)
 }
 
+fn is_done(outcome: &Outcome) -> bool {
+    matches!(outcome.as_deref(), Ok([Response::Done]))
+}
+
 /// Answers a decided chunk and settles its first key, given the outcomes of settling the others.
 fn settled(outcomes: &[Outcome], first: Change, responses: Vec<Response>) -> Next {
-    if !outcomes.iter().all(|it| matches!(it.as_deref(), Ok([Response::Done]))) {
+    if !outcomes.iter().all(is_done) {
         mark!("a decided chunk is left to be settled later");
         let text = "it is decided, and not visible everywhere yet".to_owned();
         return Next::Leave { first: first.key, error: RequestError::Undetermined(text) };

@@ -12,6 +12,11 @@ impl<T> Places<T> {
         Places { values: (0..count).map(|_| None).collect(), missing: count }
     }
 
+    /// Returns the values that have come, each with its place.
+    pub(super) fn known(&self) -> impl Iterator<Item = (usize, &T)> {
+        self.values.iter().enumerate().filter_map(|(place, value)| Some((place, value.as_ref()?)))
+    }
+
     /// Records a value. Returns all of them after the last.
     pub(super) fn set(&mut self, place: usize, value: T) -> Option<Vec<T>> {
         self.values[place] = Some(value);

@@ -85,7 +85,7 @@ impl<R> Router<R> {
         }
     }
 
-    /// Restarts the atomic chunks that need a region with an [outage](super::outages).
+    /// Restarts the atomic chunks that need a region with an [outage](super::outages), or that wait while they keep later keys.
     pub(super) fn restart_stalled(&mut self, regions: &Regions) {
         let Router { outages, topology, wholes, now, .. } = self;
         outages.forget_ended(topology, regions);
@@ -94,8 +94,9 @@ impl<R> Router<R> {
                 outages.detect(chunk.awaited_regions(topology.directory()), topology, regions);
             }
         }
-        let stalled = wholes.abandon(topology.directory(), |chunk| {
+        let stalled = wholes.abandon(topology.directory(), |chunk, outcomes| {
             outages.of(chunk.undecided_commands(), topology, regions).is_some()
+                || outcomes.known().any(|(place, outcome)| chunk.failed_to_yield(place, outcome))
         });
         for (caller, mut chunk) in stalled {
             mark!("an atomic chunk frees its keys while a region has no leader");

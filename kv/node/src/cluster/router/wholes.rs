@@ -115,15 +115,15 @@ impl<R> Wholes<R> {
         })
     }
 
-    /// Takes the atomic chunks that are not to wait for their steps.
+    /// Takes the atomic chunks that are not to wait for their steps, given the outcomes so far.
     pub(super) fn abandon(
         &mut self,
         directory: &Directory,
-        is_stalled: impl Fn(&AtomicChunk) -> bool,
+        is_stalled: impl Fn(&AtomicChunk, &Places<Outcome>) -> bool,
     ) -> Vec<(Caller<R>, Box<AtomicChunk>)> {
         let stalled = self.0.extract_if(
             ..,
-            |_, whole| matches!(whole, Whole::Atomic { chunk, .. } if is_stalled(chunk)),
+            |_, whole| matches!(whole, Whole::Atomic { chunk, parts, .. } if is_stalled(chunk, parts)),
         );
         let mut taken = Vec::new();
         for (number, whole) in stalled.collect::<Vec<_>>() {

@@ -18,7 +18,7 @@ use mark::mark;
 use proto::outcome::{Failure, Outcome, RequestError, Response};
 
 use super::chunk::{AtomicChunk, Phase, rank};
-use super::{Next, by_region};
+use super::{Next, by_region, is_done};
 use crate::cluster::job::Now;
 use crate::cluster::router::topology::Topology;
 use crate::raw::format::encode_key;
@@ -36,6 +36,16 @@ impl AtomicChunk {
         Next::Steps(self.takes(regions, self.keys.len(), topology))
     }
 
+    /// Whether the outcome of a present step is that of a yield which may have left its keys held, such as after a split.
+    /// The chunk must not go on waiting then, since the one that it waits for may need them.
+    pub(in crate::cluster::router) fn failed_to_yield(
+        &self,
+        place: usize,
+        outcome: &Outcome,
+    ) -> bool {
+        matches!(&self.phase, Phase::Taking(parts) if place >= parts.len()) && !is_done(outcome)
+    }
+
     /// Handles the outcomes of the steps that take these parts of the keys, and then of those that yield keys.
     pub(super) fn taken(
         &mut self,
@@ -45,7 +55,7 @@ impl AtomicChunk {
         now: Now,
     ) -> Next {
         let yielded = outcomes.split_off(parts.len());
-        if !yielded.iter().all(|it| matches!(it.as_deref(), Ok([Response::Done]))) {
+        if !yielded.iter().all(is_done) {
             return self.restart(topology.directory());
         }
         let (from, mut yields) = (self.values.len(), Vec::new());
