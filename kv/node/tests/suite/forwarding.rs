@@ -1,13 +1,14 @@
 //! Requests and elections around a split.
 
 use engine::Cf;
-use proto::peer::RegionId;
+use proto::peer::{RegionId, StoreId};
+use proto::store::StoreMessage;
 use raft::{NodeId, ReadMode};
 use raftstore::{NewRegion, Split};
 use tinykv_node::format::encode_key;
 use tinykv_node::{Chunk, Read, Request, Response, Write};
 
-use crate::cluster::{Cluster, STORES};
+use crate::cluster::{Cluster, STORES, region};
 
 /// Proposes that the keys from "m" on become region 2.
 fn split(cluster: &mut Cluster, leader: u64) {
@@ -52,6 +53,33 @@ fn no_request_waits_for_a_tick() {
             (1..=calls).filter(|call| !matches!(cluster.answers.get(call), Some(Ok(_)))).collect();
         assert_eq!(waiting, [0; 0], "split: {splits}, transfer: {transfers}");
     }
+}
+
+/// The stores hear of the region as it is after a split, and get it as it was before.
+#[test]
+fn a_leader_that_is_behind_its_directory_lets_requests_wait() {
+    let mut cluster = Cluster::open(0, ReadMode::Quorum, None);
+    let mut later = region(1, 1);
+    (later.end, later.epoch.version) = (encode_key(b"m"), later.epoch.version + 1);
+    for store in STORES {
+        let located = StoreMessage::Located { regions: vec![(later.clone(), None)] };
+        cluster.node(store).step(StoreId(store % 3 + 1), located);
+        cluster.raft_mut(store).bootstrap(region(1, 1)).unwrap();
+    }
+    let is_led = |it: &Cluster| STORES.iter().any(|id| it.raft(*id).is_leader(RegionId(1)));
+    cluster.until("it has a leader", is_led);
+    let leader = cluster.leader(1);
+    let write = Write::Add { cf: Cf::Default, key: "a".into(), delta: 1 };
+    let commands = [write.into(), Read::Get { cf: Cf::Default, key: "a".into() }.into()];
+    for (call, command) in (1..).zip(commands) {
+        let node = cluster.node(leader);
+        node.request(Request::new(Chunk::from(vec![command]).into(), 20, call));
+        (0..10).for_each(|_| drop(node.ready()));
+        assert!(!node.has_ready(), "call {call} is routed without end");
+    }
+    split(&mut cluster, leader);
+    cluster.settle();
+    assert!([1, 2].iter().all(|call| matches!(cluster.answers.get(call), Some(Ok(_)))));
 }
 
 #[test]

@@ -351,13 +351,22 @@ impl<R> Router<R> {
     }
 }
 
-/// Whether another store asks for a read index that this one is about to have: it is taking the region over, or leads and
-/// has still to apply a split. The other store has had that news already, so it would ask again only at its next tick.
+/// Whether a reader needs a read index that this store is about to have: it leads and has still to apply a split or a
+/// merge, or is taking the region over. Another store that asks has had that news already, so it would ask again only at its
+/// next tick.
 fn is_early<R>(regions: &Regions, region: RegionId, reader: &Reader<R>) -> bool {
-    let is_behind = || regions.region(region).is_some_and(|it| it.epoch.version < reader.version);
-    matches!(reader.of, ReaderOf::Index(_))
-        && match regions.is_leader(region) {
-            true => is_behind(),
-            false => regions.is_candidate(region) && regions.silent_ticks(region) <= 1,
+    match regions.is_leader(region) {
+        true => is_behind(regions, region, reader.version),
+        false => {
+            matches!(reader.of, ReaderOf::Index(_))
+                && regions.is_candidate(region)
+                && regions.silent_ticks(region) <= 1
         }
+    }
+}
+
+/// Whether this store has learned a version of a region from others, and its own peer has not applied that far. What is routed
+/// by that version would be refused, and routed in the same way again.
+pub(super) fn is_behind(regions: &Regions, region: RegionId, version: u64) -> bool {
+    regions.region(region).is_some_and(|it| it.epoch.version < version)
 }

@@ -17,6 +17,7 @@ use raftstore::KeySpan;
 use super::Router;
 use super::gathers::{Gather, Gathered};
 use super::pages::{PageRead, page_of};
+use super::reads::is_behind;
 use super::topology::Topology;
 use super::wholes::{Caller, Whole};
 use crate::cluster::job::{Job, RoutedWrite, Via, Work};
@@ -157,7 +158,9 @@ impl<R> Router<R> {
     fn route_to(&mut self, pass: &mut Pass<'_, R>, job: Job<R>, chunk: Arc<Chunk>, target: Target) {
         let region = target.region;
         if pass.shards.regions().is_leader(region) {
-            return match is_unreadable(pass.shards.regions(), &job, region) {
+            let regions = pass.shards.regions();
+            let is_early = is_behind(regions, region, target.epoch.version);
+            return match is_early || is_unreadable(regions, &job, region) {
                 true => self.parking.park(region, job),
                 false => self.execute(pass, job, chunk, target),
             };
