@@ -46,7 +46,8 @@ impl<M: StateMachine> TaskGate<M> {
             return;
         }
         for task in tasks.drain(..) {
-            let needs_log = matches!(task, Task::Install { .. } | Task::Finish { .. } | Task::Destroy { .. });
+            let needs_log =
+                matches!(task, Task::Install { .. } | Task::Finish { .. } | Task::Destroy { .. });
             if needs_log && self.begun > durable {
                 mark!("a task waits until the log of a new peer is durable");
             }

@@ -115,6 +115,8 @@ struct Open {
     ask: Option<Ask>,
     /// The tick at which it must be answered, while the node has it.
     due: u64,
+    /// Ticks that the node has for it once it is handed back, if it began as a read of a kept view.
+    deferred_ticks: u64,
     /// A read task has it.
     is_read: bool,
     /// It must be refused.
@@ -210,8 +212,12 @@ impl Store {
                 self.ticks + u64::from(request.deadline_ticks) + DEADLINE_SLACK
             }
         };
-        self.calls.insert(call, Open { ask, due, is_read: false, is_wrong, program: None });
-        match self.views.read(request) {
+        let ticks = u64::from(request.deadline_ticks);
+        let kept = self.views.read(request);
+        let deferred_ticks = if kept.is_ok() { ticks } else { 0 };
+        let open = Open { ask, due, deferred_ticks, is_read: false, is_wrong, program: None };
+        self.calls.insert(call, open);
+        match kept {
             Ok(read) => self.read_kept(read),
             Err(request) => self.node.request(request),
         }

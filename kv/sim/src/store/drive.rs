@@ -369,7 +369,8 @@ impl Store {
             ReadDone::Report(result) => {
                 if let Some(open) = call.and_then(|call| self.calls.get_mut(&call)) {
                     open.is_read = false;
-                    open.due = open.due.max(self.ticks + super::DEADLINE_SLACK);
+                    let ticks = std::mem::take(&mut open.deferred_ticks) + super::DEADLINE_SLACK;
+                    open.due = open.due.max(self.ticks + ticks);
                 }
                 self.node.report(Report::Read(result));
             }
