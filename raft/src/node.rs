@@ -488,6 +488,7 @@ impl<S: Storage> Node<S> {
         self.applied(index);
         // A leader has applied all changes before it campaigned, and those since then itself.
         if !self.is_leader() {
+            self.raft.state.log.supersede_snapshot(index, &membership);
             self.raft.state.membership = membership;
         }
     }

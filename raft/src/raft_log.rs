@@ -662,6 +662,13 @@ impl<S: Storage> RaftLog<S> {
         self.snapshot.as_deref()
     }
 
+    /// Records the membership as of an applied index. A pending snapshot from before must not bring its own back.
+    pub(crate) fn supersede_snapshot(&mut self, index: Index, membership: &Membership) {
+        if let Some(pending) = self.snapshot.as_mut().filter(|it| it.last.index < index) {
+            pending.membership = membership.clone();
+        }
+    }
+
     /// Returns whether a snapshot is to be handed out.
     pub(crate) fn has_unhanded_snapshot(&self) -> bool {
         self.snapshot.is_some() && !self.snapshot_handed

@@ -2,9 +2,9 @@
 
 use tinykv_raft::RoleKind::{Follower, Leader};
 use tinykv_raft::confchange::{Change, Step};
-use tinykv_raft::{NodeId, SendPolicy};
+use tinykv_raft::{Body, Entries, EntryId, Index, Membership, NodeId, SendPolicy, Snapshot};
 
-use crate::cluster::{Cluster, Member, hard_state, stage_config, storage_of};
+use crate::cluster::{Cluster, Member, hard_state, log_of, stage_config, storage_of};
 
 /// A node that was just added had no time to be heard. It does not cost the leader its quorum.
 #[test]
@@ -33,4 +33,20 @@ fn a_slow_member_learns_of_its_removal() {
     cluster.member(1).node.propose_change(Change::simple(Step::Remove(NodeId(3)))).unwrap();
     cluster.settle();
     assert_eq!(cluster.node(3).membership().ids(), [NodeId(1), NodeId(2)]);
+}
+
+/// A repair replaces the state machine while an earlier snapshot still waits for the disk.
+#[test]
+fn a_pending_snapshot_does_not_bring_back_an_older_membership() {
+    let mut member = Member::of(1, &[1, 2]);
+    let (last, membership) = (EntryId::new(1, 2), Membership::of_voters([1, 2, 3]));
+    let snapshot = Snapshot { last, membership, data: Default::default() };
+    member.step(2, 1, Body::Snapshot(Box::new(snapshot))).unwrap();
+    let ready = member.node.ready();
+    let entries = Entries::new(log_of(&[1; 3])[2..].to_vec());
+    member.step(2, 1, Body::Append { prev: last, commit: Index(3), entries }).unwrap();
+    member.node.state_replaced(Index(3), Membership::of_voters([1, 2, 4]));
+    member.write(&ready);
+    member.node.persisted(ready.number);
+    assert_eq!(member.node.membership().ids(), [1, 2, 4].map(NodeId));
 }
