@@ -181,6 +181,11 @@ pub trait Process: Sized {
         None
     }
 
+    /// Whether it was removed from a group, and has given up its log.
+    fn has_left(&self, _group: u64) -> bool {
+        false
+    }
+
     /// Does what an operator wants, if it leads the group.
     fn admin(&mut self, _admin: &Admin, _clock: Shown) {}
 

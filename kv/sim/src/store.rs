@@ -456,6 +456,13 @@ impl Process for Store {
         }))
     }
 
+    fn has_left(&self, group: u64) -> bool {
+        let (Some(store), Some(wal)) = (self.regions(), &self.disk.wal) else { return false };
+        let (region, key) = (RegionId(group), raftstore::format::LOCAL_KEY);
+        store.region(region).is_none()
+            && wal.reader().get(raftstore::format::group(region), key).is_some()
+    }
+
     fn admin(&mut self, admin: &Admin, clock: Shown) {
         self.clock(clock);
         self.operate(admin);

@@ -30,7 +30,11 @@ impl<P: Process> World<'_, P> {
             let new = Log { group, ..Log::default() };
             let its = |logs: &[Log]| logs.iter().find(|log| log.group == group).cloned();
             let its = |logs: &[Log]| its(logs).unwrap_or_else(|| new.clone());
-            logs.iter().map(|(store, logs)| (*store, its(logs))).collect::<Vec<_>>()
+            // One that has left it votes for none, though the others may not have applied its removal.
+            let stays =
+                |store| self.stores[store].program.as_ref().is_some_and(|it| !it.has_left(group));
+            let members = logs.iter().filter(|(store, _)| stays(store));
+            members.map(|(store, logs)| (*store, its(logs))).collect::<Vec<_>>()
         };
         let groups: BTreeSet<u64> =
             logs.iter().flat_map(|(_, logs)| logs.iter().map(|log| log.group)).collect();
