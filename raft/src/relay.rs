@@ -43,27 +43,28 @@ impl<S: Storage> Raft<S> {
         if !is_waiting || !is_valid || end.term > state.term || prev.index < committed {
             return;
         }
+        let last = state.log.last();
         if !state.log.matches(prev) {
             if prev.index > committed {
-                state.send(from, Body::RequestEntries { first: committed.next() });
+                let shared = state.log.conflict_hint(prev.index.prev().min(last.index), prev.term);
+                state
+                    .send(from, Body::RequestEntries { first: shared.index.max(committed).next() });
             }
             return;
         }
-        let last = state.log.last();
-        if end > last {
-            let replaces =
-                entries.iter().any(|it| it.index <= last.index && !state.log.is_ours(it.id()));
-            // A leader of this term may count on what is replaced. In the next term this node has acknowledged nothing.
-            if replaces && end.term < state.term {
-                let Some(next) = state.term.next() else { return };
-                self.become_follower(next, None);
-            }
-            crate::mark!("a candidate gets entries from a voter that cannot campaign");
-            if self.state.log.merge(prev, entries).is_err() {
-                return;
-            }
+        // Only news is answered, or each duplicate would begin a transfer of its own.
+        if end <= last {
+            return;
         }
-        if self.state.log.matches(end) {
+        let replaces =
+            entries.iter().any(|it| it.index <= last.index && !state.log.is_ours(it.id()));
+        // A leader of this term may count on what is replaced. In the next term this node has acknowledged nothing.
+        if replaces && end.term < state.term {
+            let Some(next) = state.term.next() else { return };
+            self.become_follower(next, None);
+        }
+        crate::mark!("a candidate gets entries from a voter that cannot campaign");
+        if self.state.log.merge(prev, entries).is_ok() {
             self.state.send(from, Body::RequestEntries { first: end.index.next() });
         }
     }

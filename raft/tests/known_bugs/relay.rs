@@ -74,6 +74,25 @@ fn a_relayed_log_replaces_one_that_diverges() {
     }
 }
 
+#[test]
+fn a_relay_in_small_messages_begins_where_the_logs_diverge() {
+    let log = log_of_winner(9, &[1, 1, 1, 2, 2, 5], true, stuck(9, &[1, 1, 1, 3, 6, 6], 40));
+    assert_eq!(log[..6], [1, 1, 1, 3, 6, 6]);
+}
+
+#[test]
+fn a_duplicate_of_relayed_entries_asks_for_nothing() {
+    let storage = storage_of(&VOTERS, &[1], hard_state(5, None, 1));
+    let mut member = Member::new(stage_config(1), storage);
+    let mut requests = || {
+        let entries = Entries::new(log_of(&[1, 2])[1..].to_vec());
+        let body = Body::EntriesResponse { prev_term: Term(1), commit: Index(1), entries };
+        let sent = member.hear(2, 0, body);
+        sent.iter().filter(|it| matches!(it.body, Body::RequestEntries { .. })).count()
+    };
+    assert_eq!([requests(), requests()], [1, 0]);
+}
+
 /// Without pre-vote the candidate is in the middle of an election when the entries arrive.
 #[test]
 fn a_log_is_relayed_without_pre_vote() {
