@@ -70,8 +70,7 @@ impl Invariants {
         self.monotonic.check(node)?;
         self.election_safety.check(node)?;
         self.leader_append_only.check(node)?;
-        let committed = self.state_machine_safety.last_committed();
-        self.leader_completeness.check(node, committed)?;
+        self.leader_completeness.check(node)?;
         if options.damaged.is_none() {
             self.committed_is_on_quorum.check(node, all)?;
             return matched_is_durable::check(node, all);

@@ -30,8 +30,4 @@ impl StateMachineSafety {
         }
         Ok(())
     }
-
-    pub(super) fn last_committed(&self) -> EntryId {
-        self.applied.last_key_value().map_or(EntryId::default(), |(_, (id, _, _))| *id)
-    }
 }
