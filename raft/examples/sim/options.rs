@@ -30,6 +30,8 @@ pub(crate) struct Options {
     pub(crate) churn: bool,
     /// A node finds entries damaged when it restarts.
     pub(crate) damaged: Option<u64>,
+    /// A node whose state machine stops applying, as one with damaged data does.
+    pub(crate) stalled: Option<u64>,
     /// Duration of the fault phase, in time units.
     pub(crate) duration: u64,
 }
@@ -62,7 +64,7 @@ impl Options {
         };
         let founders = rng.random_range(3..=5);
         let damage = rng.random_bool(0.2);
-        Options {
+        let mut options = Options {
             founders,
             config,
             loss: pick(rng, &[0, 20, 100]),
@@ -73,7 +75,13 @@ impl Options {
             pauses: !lease && rng.random_bool(0.5),
             churn: !damage && rng.random_bool(0.7),
             damaged: damage.then(|| rng.random_range(1..=founders)),
+            stalled: None,
             duration: pick(rng, &[1500, 3000, 5000]),
-        }
+        };
+        // From a copy, which leaves the runs without a stall as they are.
+        let rng = &mut rng.clone();
+        let stalls = options.churn && options.config.async_writes && rng.random_bool(0.25);
+        options.stalled = stalls.then(|| rng.random_range(1..=founders));
+        options
     }
 }

@@ -395,7 +395,11 @@ impl World {
         if member.life != life || member.node.is_none() {
             return Ok(());
         }
-        if let Some(committed) = member.applying.pop_front() {
+        if self.options.stalled == Some(id) && faults::goes_on_stalling(self, id) {
+            self.schedule(TICK, Event::Applied { id, life });
+            return Ok(());
+        }
+        if let Some(committed) = self.member(id).applying.pop_front() {
             self.apply(id, committed)?;
         }
         self.drain(id)

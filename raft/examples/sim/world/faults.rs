@@ -176,6 +176,25 @@ fn crash(world: &mut World, id: u64) {
     }
 }
 
+/// Whether a stalled state machine still applies nothing. Only a leader can repair it, which takes a while.
+pub(crate) fn goes_on_stalling(world: &mut World, id: u64) -> bool {
+    let mut nodes = world.members.iter().filter_map(|it| it.node.as_ref());
+    let has_leader = nodes.any(|node| node.is_leader());
+    match world.healed {
+        true => !has_leader && has_other_voter(world, id),
+        false => !(has_leader && world.rng.random_bool(0.002)),
+    }
+}
+
+/// Whether the latest membership that anyone has applied has a voter other than `id` that knows of its vote, and so campaigns.
+fn has_other_voter(world: &World, id: u64) -> bool {
+    let machines = world.members.iter().map(|it| &it.disk.machine);
+    let Some(latest) = machines.max_by_key(|it| it.applied) else { return false };
+    world.members.iter().filter(|it| it.id != id).any(|it| {
+        [latest, &it.disk.machine].iter().all(|machine| machine.membership.is_voter(NodeId(it.id)))
+    })
+}
+
 /// Splits the nodes into two groups.
 fn split(world: &mut World) {
     let side: Vec<bool> = (0..=NODES).map(|_| world.rng.random_bool(0.5)).collect();
