@@ -19,7 +19,7 @@ use proto::txn::Timestamp;
 use super::backlog::{Part, WINDOW};
 use super::gathers::{Gather, Gathered};
 use super::questions::ByRegion;
-use super::route::{not_leader, serves_reads};
+use super::route::{is_behind, not_leader, serves_reads};
 use super::{Admission, Router, refusal};
 use crate::cluster::job::{Job, Origin, Reader, ReaderOf, Slot, Via, Work};
 use crate::cluster::shards::{Regions, Shards, read_ts};
@@ -363,10 +363,4 @@ fn is_early<R>(regions: &Regions, region: RegionId, reader: &Reader<R>) -> bool 
                 && regions.silent_ticks(region) <= 1
         }
     }
-}
-
-/// Whether this store has learned a version of a region from others, and its own peer has not applied that far. What is routed
-/// by that version would be refused, and routed in the same way again.
-pub(super) fn is_behind(regions: &Regions, region: RegionId, version: u64) -> bool {
-    regions.region(region).is_some_and(|it| it.epoch.version < version)
 }

@@ -17,7 +17,6 @@ use raftstore::KeySpan;
 use super::Router;
 use super::gathers::{Gather, Gathered};
 use super::pages::{PageRead, page_of};
-use super::reads::is_behind;
 use super::topology::Topology;
 use super::wholes::{Caller, Whole};
 use crate::cluster::job::{Job, RoutedWrite, Via, Work};
@@ -416,4 +415,10 @@ fn check_read(region: &Region, epoch: Epoch, keys: &KeySpan) -> Result<(), Regio
         Some(key) => Err(RegionError::KeyNotInRegion { key, region: Box::new(region.clone()) }),
         None => Ok(()),
     }
+}
+
+/// Whether this store has learned a version of a region from others, and its own peer has not applied that far. What is routed
+/// by that version would be refused, and routed in the same way again.
+pub(super) fn is_behind(regions: &Regions, region: RegionId, version: u64) -> bool {
+    regions.region(region).is_some_and(|it| it.epoch.version < version)
 }
