@@ -14,9 +14,11 @@
 use proto::{Error, Request, Response};
 use serde::{Deserialize, Serialize};
 
-use crate::client::TOGETHER;
 use crate::history::{Answer, Kind, Op};
 use crate::network::Place;
+
+/// Keys that are read and set together, whether they are in one region or not.
+pub(crate) const TOGETHER: [&str; 2] = ["m0", "m1"];
 
 /// A request of a client.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use rand::RngExt;
 use rand::rngs::SmallRng;
 
-use crate::ask::{Ask, Command, Part, Scan};
+use crate::ask::{Ask, Command, Part, Scan, TOGETHER};
 use crate::history::Op;
 use crate::network::{FIRST_CLIENT, Place};
 use crate::queue::{MILLI, Micros};
@@ -14,9 +14,6 @@ use crate::scenario::Clients;
 
 /// Keys whose values expire.
 const EXPIRING: [&str; 2] = ["k1t", "t0"];
-
-/// Keys that are read and set together, whether they are in one region or not.
-pub(crate) const TOGETHER: [&str; 2] = ["m0", "m1"];
 
 /// No other key is behind it.
 const BEFORE_TOGETHER: &str = "m";

@@ -9,8 +9,7 @@ use std::collections::BTreeMap;
 use rand::RngExt;
 
 use super::{Event, World};
-use crate::ask::{Ask, Command, Scan};
-use crate::client::TOGETHER;
+use crate::ask::{Ask, Command, Scan, TOGETHER};
 use crate::history::Op;
 use crate::network::Place;
 use crate::outcome::Failure;
