@@ -43,10 +43,10 @@ fn log_of_winner(term: u64, terms: &[u64], pre_vote: bool, mut other: Member) ->
                 return member.terms();
             }
             for message in sent.drain(..).filter(|it| it.to == NodeId(2)) {
-                other.node.step(message).unwrap();
+                other.node.step(message).expect("a valid message");
             }
             for answer in work_stuck(&mut other) {
-                member.node.step(answer).unwrap();
+                member.node.step(answer).expect("a valid answer");
             }
             sent = member.work();
         }
