@@ -28,6 +28,8 @@ pub(crate) struct Hibernation {
     /// A `conf_ver` at which this peer is said to be no member. Until the peer has got that far itself, the link shows
     /// nothing: the leader's store is up, but the leader no longer sends to this peer.
     pub(crate) removed_at: u32,
+    /// Ticks for which this peer, if it leads, must hear a quorum itself: it is said to be gone, and links would not show that.
+    pub(crate) trial_ticks: u16,
 }
 
 /// Offer of a leader to hibernate.

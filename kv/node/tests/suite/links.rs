@@ -216,6 +216,45 @@ fn a_follower_that_misses_its_removal_soon_gives_its_copy_up() {
     assert_eq!(cluster.node(removed).status().unwrap().unready, None);
 }
 
+/// Removes the leader of region 2 while its store is paused, so that it never sees a link go down. Returns that store.
+fn remove_paused_leader(cluster: &mut Cluster) -> u64 {
+    let paused = cluster.leader(2);
+    let tick_others = |cluster: &mut Cluster| {
+        for _ in 0..100 {
+            STORES.iter().filter(|it| **it != paused).for_each(|it| cluster.node(*it).tick());
+            cluster.settle();
+        }
+    };
+    cluster.silent.insert(paused);
+    tick_others(cluster);
+    let remove = proto::admin::Request::RemovePeer { region: 2, store: paused };
+    let call = cluster.ask(cluster.leader(2), tinykv_node::Op::Admin(remove));
+    tick_others(cluster);
+    assert!(cluster.answers[&call].is_ok(), "{:?}", cluster.answers[&call]);
+    assert!(cluster.raft(paused).is_leader(RegionId(2)));
+    cluster.silent.clear();
+    paused
+}
+
+#[test]
+fn a_leader_that_misses_its_removal_gives_its_copy_up() {
+    let mut cluster = cluster(&STORES);
+    let removed = remove_paused_leader(&mut cluster);
+    cluster.ticks(CHECK_TICKS + 200);
+    assert_eq!(cluster.raft(removed).region(RegionId(2)), None);
+}
+
+#[test]
+fn a_leader_that_misses_its_removal_soon_makes_room_for_its_successor() {
+    let mut cluster = cluster(&STORES);
+    let removed = remove_paused_leader(&mut cluster);
+    let add = proto::admin::Request::AddPeer { region: 2, store: removed, learner: true };
+    cluster.ask(cluster.leader(2), tinykv_node::Op::Admin(add));
+    cluster.ticks(60);
+    assert!(!cluster.raft(removed).is_leader(RegionId(2)));
+    assert_eq!(applied(&cluster, 2), [applied(&cluster, 2)[0]; 3]);
+}
+
 #[test]
 fn a_store_that_has_missed_a_split_serves_both_parts_while_it_waits_for_its_snapshots() {
     let regions = 200;

@@ -11,8 +11,8 @@
 //!     | leaves a tombstone, removes its data
 //! ```
 //!
-//! A follower that a link covers would never miss its leader. So each peer that applies a removal also sends an unasked
-//! `Gone` to the removed peer.
+//! A follower that a link covers would never miss its leader, nor a deposed leader its quorum. So each peer that applies a
+//! removal also sends an unasked `Gone` to the removed peer.
 //!
 //! Anybody who reaches the port for stores can send a `Gone`. So it removes nothing unless it repeats the
 //! random number `n` of this peer's own question, and the peer has missed its leader for an election
@@ -219,8 +219,13 @@ impl<M: StateMachine> Store<M> {
     }
 
     /// Has a peer that may have been removed find out: it asks, once it has missed its leader for an
-    /// election timeout.
+    /// election timeout. One that still takes itself for the leader must first miss its quorum.
     pub(super) fn doubt_membership(&mut self, region: RegionId) {
+        if let Some(peer) = self.peers.get_mut(&region) {
+            // The first check of the quorum may count answers from before.
+            let two_checks = self.config.election_ticks.saturating_mul(2);
+            peer.hibernation.trial_ticks = u16::try_from(two_checks).unwrap_or(u16::MAX);
+        }
         if self.is_abandoned(region) {
             self.ask_whether_member(region);
         }

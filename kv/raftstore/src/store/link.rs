@@ -4,7 +4,7 @@
 //!
 //! | peer | covered while |
 //! |---|---|
-//! | leader | a quorum is on links that are up, and each follower there has all entries from before the last tick |
+//! | leader | a quorum is on links that are up, each follower there has all entries from before the last tick, and nobody says that it is gone |
 //! | follower | the link to its leader's store is up, nothing puts that leader in doubt, and no commit index is overdue |
 //!
 //! The raft group of a covered peer is not ticked, so it sends no heartbeats and waits for none. Once it has no other work
@@ -20,7 +20,7 @@
 //! | a link comes up | leaders wake if their follower there lags; after a long outage they all send a heartbeat |
 //! | either affects many regions | they [take turns](super::waking), and peers without a leader hibernate until theirs |
 //! | a leader steps down | it sends `WakeUp`, which puts it in doubt; a peer that does not campaign repeats that until there is a leader |
-//! | a peer is removed | the others tell it `Gone`; it is no longer covered, misses its leader, and asks |
+//! | a peer is removed | the others tell it `Gone`; it is no longer covered, misses its leader or its quorum, and asks |
 //! | a request for votes, or [`Store::doubt_leader`] | the leader is in doubt until it is heard |
 //!
 //! Leases stay safe, since every skipped tick is counted (`raft::Node::skip_ticks`), and none twice.
@@ -148,11 +148,13 @@ impl<L> Peer<L> {
     pub(super) fn tick_unless_covered(&mut self, links: &Links, config: &Config) -> bool {
         let last = self.node.last().index;
         let due = std::mem::replace(&mut self.hibernation.last_at_tick, last);
+        let is_on_trial = self.hibernation.trial_ticks > 0;
+        self.hibernation.trial_ticks -= u16::from(is_on_trial);
         let is_covered = links.is_on()
             && self.merge == MergeState::None
             && self.node.storage().damaged().is_empty()
             && match self.node.role() {
-                RoleKind::Leader => self.is_covered_leader(links, due),
+                RoleKind::Leader => !is_on_trial && self.is_covered_leader(links, due),
                 RoleKind::Follower => self.is_covered_follower(links, config),
                 RoleKind::PreCandidate | RoleKind::Candidate => false,
             };
