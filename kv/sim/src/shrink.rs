@@ -116,11 +116,32 @@ impl<R: Fn(&Scenario) -> Option<Failure>> Search<R> {
         self.attempt(|scenario| scenario.damage = 0);
         self.attempt(|scenario| scenario.clocks = (0, 0));
         self.attempt(|scenario| scenario.minority_stays_away = false);
-        let names: Vec<String> = self.shrunk.scenario.features.keys().cloned().collect();
+        let mut names: Vec<String> = self.shrunk.scenario.features.keys().cloned().collect();
+        if matches!(self.shrunk.failure, Failure::NotLive { .. }) {
+            // A timer's usual value may exceed the patience of the run, which would then fail for that reason alone.
+            names.retain(|name| !name.ends_with("_ticks"));
+        }
         for name in names {
             self.attempt(|scenario| {
                 scenario.features.remove(&name);
             });
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn timers_stay_in_a_scenario_without_progress() {
+        let mut scenario = Scenario::calm(1, 3);
+        scenario.features.extend([("check_ticks".to_owned(), 40), ("routes".to_owned(), 1)]);
+        let kept = |failure: Failure| -> Vec<String> {
+            let shrunk = shrink_by(&scenario, &failure, 100, |_| Some(failure.clone()));
+            shrunk.scenario.features.into_keys().collect()
+        };
+        assert_eq!(kept(Failure::NotLive { what: String::new() }), ["check_ticks"]);
+        assert_eq!(kept(Failure::NotRepeatable), [""; 0]);
     }
 }
