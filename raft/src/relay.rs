@@ -13,6 +13,8 @@
 //!
 //! Safety: the receiver's log becomes a prefix of the sender's, and so of the log of some leader. It only ever becomes
 //! more up-to-date, so it keeps every entry that is or will be committed (section 5.4). Nothing is acknowledged.
+//!
+//! Limit: a divergent end is replaced only if one message brings a log that is more up-to-date than it.
 
 use crate::entry::Entries;
 use crate::message::Body;
