@@ -137,6 +137,15 @@ impl Directory {
 
     /// Adds or updates a region. Returns whether anything changed.
     pub(crate) fn learn(&mut self, region: Region) -> bool {
+        self.learn_over(region, |_| false)
+    }
+
+    /// Does the same, but the regions for which `gives_way` holds lose their keys to it even if they are later.
+    pub(crate) fn learn_over(
+        &mut self,
+        region: Region,
+        gives_way: impl Fn(RegionId) -> bool,
+    ) -> bool {
         let has_keys = region.end.is_empty() || region.start < region.end;
         if region.peers.is_empty() || !has_keys {
             return false;
@@ -151,8 +160,13 @@ impl Directory {
         let is_past = |id: &RegionId| {
             self.region(*id).is_some_and(|it| it.epoch.version > region.epoch.version)
         };
-        if overlapping.iter().any(is_past) {
-            return false;
+        if overlapping.iter().any(|id| is_past(id) && !gives_way(*id)) {
+            // An even older state must not stay: the region would refuse all that is routed by it.
+            let was_known = old.is_some();
+            if was_known {
+                self.forget(region.id);
+            }
+            return was_known;
         }
         overlapping.into_iter().for_each(|id| self.forget(id));
         let leader = self.leader(region.id).and_then(|peer| region.peer(peer.id));
@@ -241,5 +255,16 @@ mod tests {
         assert!(directory.learn(region(1, "", "m", 2)));
         assert!(!directory.learn(region(4, "c", "b", 9)), "it has no keys");
         assert!(directory.is_single() || directory.region_of(b"z").unwrap().id == RegionId(2));
+    }
+
+    #[test]
+    fn a_region_does_not_stay_older_than_it_was_seen() {
+        for (gives_way, left) in [(false, 2), (true, 1)] {
+            let mut directory = Directory::default();
+            assert!(directory.learn(region(1, "", "m", 1)));
+            assert!(directory.learn(region(2, "m", "", 3)));
+            assert!(directory.learn_over(region(1, "", "", 2), |_| gives_way));
+            assert_eq!(ids(&directory.regions().collect::<Vec<_>>()), [left]);
+        }
     }
 }

@@ -82,6 +82,32 @@ fn a_leader_that_is_behind_its_directory_lets_requests_wait() {
     assert!([1, 2].iter().all(|call| matches!(cluster.answers.get(call), Some(Ok(_)))));
 }
 
+/// The stores hear of the region as it is before a merge, and of a later neighbour. They get it as it is in between.
+#[test]
+fn a_leader_serves_its_region_although_it_has_heard_of_a_later_neighbour() {
+    let mut cluster = Cluster::open(0, ReadMode::Quorum, None);
+    let (mut earlier, mut merged, mut neighbour) = (region(1, 1), region(1, 1), region(1, 1));
+    earlier.end = encode_key(b"m");
+    merged.epoch.version += 1;
+    (neighbour.id, neighbour.start) = (RegionId(2), encode_key(b"m"));
+    neighbour.epoch.version += 2;
+    for store in STORES {
+        let regions = vec![(earlier.clone(), None), (neighbour.clone(), None)];
+        cluster.node(store).step(StoreId(store % 3 + 1), StoreMessage::Located { regions });
+        cluster.raft_mut(store).bootstrap(merged.clone()).unwrap();
+    }
+    let is_led = |it: &Cluster| STORES.iter().any(|id| it.raft(*id).is_leader(RegionId(1)));
+    cluster.until("it has a leader", is_led);
+    let leader = cluster.leader(1);
+    let write = Write::Add { cf: Cf::Default, key: "a".into(), delta: 1 };
+    let commands = [write.into(), Read::Get { cf: Cf::Default, key: "a".into() }.into()];
+    for (call, command) in (1..).zip(commands) {
+        cluster.node(leader).request(Request::new(Chunk::from(vec![command]).into(), 20, call));
+        (0..20).for_each(|_| _ = cluster.round());
+        assert!(matches!(cluster.answers.get(&call), Some(Ok(_))), "call {call}");
+    }
+}
+
 #[test]
 fn the_parts_of_a_forwarded_write_reach_their_leaders() {
     let (old, new) = (RegionId(1), RegionId(2));

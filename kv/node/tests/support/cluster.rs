@@ -347,7 +347,10 @@ impl Cluster {
 
     /// Does what a store wants done.
     pub fn drain(&mut self, store: u64) {
+        let mut rounds = 0;
         while self.node(store).has_ready() {
+            rounds += 1;
+            assert!(rounds < 100_000, "store {store} never comes to rest");
             let it = self.stores.get_mut(&store).unwrap();
             let mut ready = it.node.ready();
             for (to, message) in ready.messages {

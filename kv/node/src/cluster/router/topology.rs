@@ -209,7 +209,8 @@ impl Topology {
         self.refusals.forget(id);
         if let Some(region) = regions.region(id) {
             self.local.extend((!region.peers.is_empty()).then_some(id));
-            self.directory.learn(region.clone());
+            // As in `located`, what this store has applied counts more than what it has heard.
+            self.directory.learn_over(region.clone(), |other| !self.local.contains(&other));
         }
         self.directory.set_leader(id, regions.leading_peer(id));
     }
