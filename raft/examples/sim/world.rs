@@ -20,6 +20,7 @@ use super::options::{NODES, Options, TICK};
 
 mod faults;
 mod liveness;
+mod minority;
 
 /// The most that may happen in a run; most take some thousand steps.
 const STEPS_MAX: u64 = 1_000_000;
@@ -80,6 +81,8 @@ pub(crate) struct World {
     pub(crate) members: Vec<Member>,
     /// Directed pairs between which nothing gets through.
     pub(crate) cut: BTreeSet<(u64, u64)>,
+    /// Nodes that stay down although faults have ended.
+    pub(crate) lost: BTreeSet<u64>,
     pub(crate) invariants: Invariants,
     /// Faults have ended.
     pub(crate) healed: bool,
@@ -133,6 +136,7 @@ impl World {
             now: 0,
             members: members.collect(),
             cut: BTreeSet::new(),
+            lost: BTreeSet::new(),
             invariants: Invariants::default(),
             healed: false,
             quiet: false,
@@ -238,7 +242,7 @@ impl World {
             Event::Persisted { id, life, number } => self.persisted(id, life, number),
             Event::Applied { id, life } => self.applied(id, life),
             Event::Restart(id) => {
-                if self.member(id).node.is_none() {
+                if self.member(id).node.is_none() && !self.lost.contains(&id) {
                     self.start(id)?;
                 }
                 Ok(())

@@ -190,7 +190,7 @@ pub(crate) fn goes_on_stalling(world: &mut World, id: u64) -> bool {
 fn has_other_voter(world: &World, id: u64) -> bool {
     let machines = world.members.iter().map(|it| &it.disk.machine);
     let Some(latest) = machines.max_by_key(|it| it.applied) else { return false };
-    world.members.iter().filter(|it| it.id != id).any(|it| {
+    world.members.iter().filter(|it| it.id != id && !world.lost.contains(&it.id)).any(|it| {
         [latest, &it.disk.machine].iter().all(|machine| machine.membership.is_voter(NodeId(it.id)))
     })
 }

@@ -1,20 +1,19 @@
 //! When faults end, a leader is elected, commands are committed, all members catch up, and reads are
 //! served.
 //!
-//! First clients are silent, so that nothing but the group's own heartbeats brings it together; then it
-//! must take a command, and hand leadership over. Not with damaged entries: a leader whose damaged
-//! entry is applied needs a newer snapshot, which clients bring about.
+//! First clients are silent, so that nothing but the group's own heartbeats brings it together: a bare
+//! [quorum](minority), and then all nodes. Then it must take a command, and hand leadership over. Not with damaged
+//! entries: a leader whose damaged entry is applied needs a newer snapshot, which clients bring about.
 
 use bytes::Bytes;
 use tinykv_raft::{Membership, NodeId, ProposeError};
 
 use super::super::invariants::Check;
 use super::super::options::{NODES, TICK};
-use super::World;
-use super::faults;
+use super::{World, faults, minority};
 
 /// Time allowed for convergence, in time units: some tens of election timeouts.
-const PATIENCE: u64 = 1200 * TICK;
+pub(super) const PATIENCE: u64 = 1200 * TICK;
 
 /// Maximum lag of a member, in entries, while clients are active.
 const SLACK: u64 = 40;
@@ -30,6 +29,7 @@ pub(crate) fn check(world: &mut World) -> Check {
     }
     if world.options.damaged.is_none() {
         world.quiet = true;
+        minority::do_without(world)?;
         let leader = come_to_rest(world)?;
         serve(world, leader)?;
         hand_over(world)?;
@@ -151,7 +151,7 @@ fn caught_up(world: &World, leader: u64, slack: u64) -> bool {
     opened && left && head.membership().ids().into_iter().all(near)
 }
 
-fn describe(world: &World) -> String {
+pub(super) fn describe(world: &World) -> String {
     let nodes = world.members.iter().filter_map(|member| member.node.as_ref());
     nodes
         .map(|node| {
