@@ -18,6 +18,7 @@ pub const WORLD: &[&str] = &[
     "a program stops by itself",
     "a snapshot is installed",
     "a store is lost for good",
+    "an absent store is needed",
     "power fails at a mark",
     "power fails everywhere",
     "power fails in the middle of work",

@@ -76,6 +76,8 @@ pub struct Store {
     /// Unanswered calls, by id.
     calls: BTreeMap<u64, Open>,
     deadline_ticks: u32,
+    /// Voters that an operator leaves to a region.
+    voters_min: usize,
     ticks: u64,
     steady: SteadyClock,
     now: Time,
@@ -145,6 +147,7 @@ impl Store {
             views: node::KeptViews::default(),
             calls: BTreeMap::new(),
             deadline_ticks: feature(features, "deadline_ticks", 10),
+            voters_min: if settings::keeps_spare_voter(features) { 3 } else { 2 },
             ticks: 0,
             steady: SteadyClock::default(),
             now: Time::default(),

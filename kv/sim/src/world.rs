@@ -10,6 +10,7 @@
 //! the world heals and the stores that are left must come together in time; at last the history of
 //! the clients is judged.
 
+mod absence;
 mod faults;
 mod links;
 #[cfg(not(feature = "transactions"))]
@@ -67,6 +68,7 @@ enum Event<M> {
     Disconnect { from: Place, to: Place, link: u64 },
     Unsent { from: Place, life: u32, to: Place, message: M },
     TimeOver { client: Place, life: u64, number: u64 },
+    RollCall,
 }
 
 /// A store: its disk, its clock, and its program while it runs.
@@ -111,6 +113,8 @@ struct World<'a, P: Process> {
     parts: u64,
     /// Faults have ended.
     peace: bool,
+    /// The stores that have stayed away since, although their disks are sound.
+    absent: Vec<Place>,
     /// Clients make no new calls but those at the end.
     closing: bool,
     /// The requests that the pinned client has still to make then, the next one last.
@@ -207,6 +211,7 @@ impl<'a, P: Process> World<'a, P> {
             calls: 0,
             parts: 0,
             peace: false,
+            absent: Vec::new(),
             closing: false,
             last_asks: Vec::new(),
             forgives: false,
@@ -290,6 +295,7 @@ impl<'a, P: Process> World<'a, P> {
                 self.time_over(client, life, number);
                 Ok(())
             }
+            Event::RollCall => self.call_the_roll(),
         }
     }
 
@@ -312,6 +318,7 @@ impl<'a, P: Process> World<'a, P> {
             Event::Disconnect { from, to, link } => [13, *from, *to, *link],
             Event::Unsent { from, to, message, .. } => [14, *from, *to, P::digest(message)],
             Event::TimeOver { client, life, number } => [15, *client, *life, *number],
+            Event::RollCall => [16, 0, 0, 0],
         };
         self.trace.count(&[now]);
         self.trace.count(&numbers);

@@ -14,9 +14,6 @@ use super::Store;
 use super::scheduler::CALLS_FROM;
 use crate::process::{Admin, Held, Log};
 
-/// Voters that a region keeps.
-const VOTERS_MIN: usize = 2;
-
 /// The first number of an operator's request; those of clients are below.
 const OPERATIONS_FROM: u64 = 1 << 40;
 
@@ -185,7 +182,7 @@ impl Store {
         Some(match now.peer_on(StoreId(store)) {
             None => add(!number.is_multiple_of(3)),
             Some(old) if old.learner && number.is_multiple_of(2) => add(false),
-            Some(old) if old.learner || voters > VOTERS_MIN => remove,
+            Some(old) if old.learner || voters > self.voters_min => remove,
             Some(_) => return None,
         })
     }

@@ -9,7 +9,7 @@ use rand::RngExt;
 use rand::rngs::SmallRng;
 use wal::TailPolicy;
 
-use crate::fault::{self, Fault};
+use crate::fault::{self, Fault, Planned};
 use crate::process::{Features, Setup};
 use crate::queue::SECOND;
 use crate::random::{mix, stream};
@@ -67,6 +67,9 @@ const SQL_SHARE: f64 = 0.4;
 
 /// Share of the runs with faults in which single threads stall too. Wide runs have their own stalls.
 const STALLS_SHARE: f64 = 0.25;
+
+/// Share of the runs with changing members that keep their faults of lost and rotten disks.
+const FRAGILE_SHARE: f64 = 0.5;
 
 /// One seed in this many has clients of the collections of Redis.
 const COLLECTIONS_EVERY: u64 = 19;
@@ -161,6 +164,7 @@ pub(super) fn adapt(scenario: &mut Scenario) {
         scenario.features.insert("full_queues".to_owned(), rng.random_bool(0.5).into());
         // A peer that waits for a repair must not be needed for a majority.
         scenario.faults.retain(|it| !has_false_damage || !matches!(it.fault, Fault::Member { .. }));
+        scenario.minority_stays_away &= !has_false_damage;
     }
     if feature(&scenario.features, "lease", 0u64) == 1 {
         // A lease is counted in ticks: it holds only where all clocks run alike.
@@ -171,19 +175,27 @@ pub(super) fn adapt(scenario: &mut Scenario) {
         // With skewed clocks there is no true expiry time to check against.
         scenario.clocks = (0, 0);
     }
-    if feature(&scenario.features, "spread", 0u64) > 0 {
-        // A minority of the stores may be half of a region's.
-        scenario.minority_stays_away &= scenario.stores < 4;
-    }
     let moves = region_limits(&scenario.features).is_some();
     if moves || feature(&scenario.features, "members", 0u64) == 1 {
-        // After membership changes, a lost or damaged store could be needed for a majority.
-        let for_good = |fault: &Fault| matches!(fault, Fault::Rot { .. } | Fault::Loss { .. });
-        scenario.faults.retain(|planned| !for_good(&planned.fault));
-        scenario.minority_stays_away = false;
+        limit_losses(scenario);
     } else {
         scenario.faults.retain(|planned| !matches!(planned.fault, Fault::Member { .. }));
     }
+}
+
+/// Decides whether a disk may rot or be lost while members change. If so, regions keep three voters, and so a quorum.
+fn limit_losses(scenario: &mut Scenario) {
+    let for_good = |it: &Planned| matches!(it.fault, Fault::Rot { .. } | Fault::Loss { .. });
+    let is_fragile = scenario.faults.iter().any(for_good)
+        && feature(&scenario.features, "false_damage", 0u64) == 0
+        && stream(scenario.seed, "fragile", 0).random_bool(FRAGILE_SHARE);
+    scenario.features.insert("fragile".to_owned(), is_fragile.into());
+    scenario.faults.retain(|it| is_fragile || !for_good(it));
+}
+
+/// Whether regions keep three voters, since one of them may be damaged or lost.
+pub(super) fn keeps_spare_voter(features: &Features) -> bool {
+    ["fragile", "false_damage"].iter().any(|name| feature(features, name, 0u64) == 1)
 }
 
 /// Options of the store.

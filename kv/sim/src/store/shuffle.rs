@@ -13,7 +13,7 @@ use raftstore::Store;
 use rand::RngExt;
 use rand::rngs::SmallRng;
 
-use super::settings::feature;
+use super::settings::{feature, keeps_spare_voter};
 use crate::process::Setup;
 
 /// Of 100 heartbeats, how many are answered with a change of a region.
@@ -33,6 +33,7 @@ pub(super) struct Shuffle {
     ticks: u64,
     next_id: u64,
     has_false_damage: bool,
+    keeps_spare_voter: bool,
     /// Last report of each region.
     reports: BTreeMap<RegionId, RegionReport>,
     rng: SmallRng,
@@ -46,11 +47,20 @@ impl Shuffle {
         let reports = BTreeMap::new();
         let (stores, has_false_damage) =
             (setup.stores, feature(setup.features, "false_damage", 0u64) == 1);
-        (ticks > 0).then_some(Shuffle { stores, ticks, next_id, has_false_damage, reports, rng })
+        let keeps_spare_voter = keeps_spare_voter(setup.features);
+        (ticks > 0).then_some(Shuffle {
+            stores,
+            ticks,
+            next_id,
+            has_false_damage,
+            keeps_spare_voter,
+            reports,
+            rng,
+        })
     }
 
-    /// Now and then has a store repair a region that is sound, `ticks` ticks after its start. No disk rots while peers
-    /// move, so repairs would never meet splits and merges otherwise.
+    /// Now and then has a store repair a region that is sound, `ticks` ticks after its start. Repairs then meet splits
+    /// and merges far more often than after rot, which strikes one store.
     pub(super) fn feign_damage(&mut self, ticks: u64, store: &mut Store<RawMachine>) {
         if !self.has_false_damage
             || ticks >= self.ticks
@@ -111,7 +121,7 @@ impl Shuffle {
                 Action::TransferLeader { to: *other }
             }
             // A peer that waits for a repair must not be needed for a majority.
-            (None, Some(_)) if self.has_false_damage && region.peers.len() <= 3 => return None,
+            (None, Some(_)) if self.keeps_spare_voter && region.peers.len() <= 3 => return None,
             (None, Some(peer)) => Action::Remove { peer },
         };
         Some(Step { region: region.id, epoch: region.epoch, action })

@@ -6,8 +6,6 @@
 
 use std::collections::BTreeMap;
 
-use rand::RngExt;
-
 use super::{Event, World};
 use crate::ask::{Ask, Command, Scan, TOGETHER};
 use crate::history::Op;
@@ -23,7 +21,6 @@ impl<P: Process> World<'_, P> {
         let now = self.queue.now();
         self.trace.add(now, || What::All { text: "faults end".to_owned() });
         self.peace = true;
-        self.choose_who_stays();
         self.heal_network();
         for store in 1..=self.scenario.stores {
             let it = self.store(store);
@@ -31,6 +28,7 @@ impl<P: Process> World<'_, P> {
             it.ambush = None;
             self.start(store)?;
         }
+        self.choose_who_stays();
         let end = now + self.scenario.patience;
         // Clients go on for a while, so that progress is not only in reading.
         let served = self.stats.answered;
@@ -102,23 +100,6 @@ impl<P: Process> World<'_, P> {
         }
         let why = self.disagreement().unwrap_or_else(|| "all stores agree".to_owned());
         Err(Failure::NotLive { what: format!("not before time is up: {what}; {why}") })
-    }
-
-    /// Lets a minority be lost, in some scenarios.
-    fn choose_who_stays(&mut self) {
-        let stores = self.scenario.stores;
-        let lost = self.stores.values().filter(|it| it.lost || it.damaged).count() as u64;
-        let may_go = ((stores - 1) / 2).saturating_sub(lost);
-        if !self.scenario.minority_stays_away {
-            return;
-        }
-        for _ in 0..may_go {
-            let store = self.chance.random_range(1..=stores);
-            if !self.stores[&store].lost {
-                self.crash(store, 0);
-                self.store(store).lost = true;
-            }
-        }
     }
 
     /// Lets each client read each key, until it has an answer.

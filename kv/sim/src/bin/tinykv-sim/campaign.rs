@@ -130,12 +130,14 @@ fn seeds_of(arguments: &Arguments) -> Result<Vec<u64>, String> {
     }
 }
 
-/// Whether the scenario of a seed has all these features. The numbers of `stores` and of disk `rots` count as features.
+/// Whether the scenario of a seed has all these features. The numbers of `stores` and of disk `rots` count as features,
+/// and so does `absence`: a minority stays away.
 fn has_features(seed: u64, wanted: &[(String, Option<u64>)]) -> bool {
     let mut scenario = Scenario::draw::<Store>(seed);
     scenario.features.insert("stores".to_owned(), scenario.stores);
     let rots = scenario.faults.iter().filter(|it| matches!(it.fault, Fault::Rot { .. })).count();
     scenario.features.insert("rots".to_owned(), rots as u64);
+    scenario.features.insert("absence".to_owned(), scenario.minority_stays_away.into());
     wanted.iter().all(|(name, value)| {
         let drawn = scenario.features.get(name).copied().unwrap_or(0);
         value.map_or(drawn != 0, |value| value == drawn)
@@ -211,6 +213,10 @@ fn tell(seeds: u64, stats: &Stats, seconds: f64) {
 fn fails(arguments: &Arguments, scenario: &Scenario, failure: &Failure) -> ExitCode {
     println!("seed {} fails: {failure}", scenario.seed);
     println!("replay: cargo run -p tinykv-sim -- --seed {}", scenario.seed);
+    // Shrinking would repeat a panic, and its backtrace, up to a hundred times.
+    if matches!(failure, Failure::Panic { .. }) {
+        std::panic::set_hook(Box::new(|_| {}));
+    }
     match bundle::write(arguments, scenario, failure) {
         Ok(folder) => println!("see {folder}"),
         Err(error) => eprintln!("the failure bundle cannot be written: {error}"),
