@@ -124,14 +124,15 @@ impl Suspicions {
     }
 }
 
-/// Returns a hash that identifies a write, if its content is unique.
+/// Returns a hash that identifies a write, if its content is unique. Atomic chunks are left out: a store that has begun one
+/// over several regions cannot send it back, so it forwards it if it restarts after they have merged.
 fn unique(operation: &Operation) -> Option<u64> {
     let Operation::Commands(bytes) = operation else { return None };
     let chunk = decode_chunk(bytes)?;
     let is_unique = |command: &Command| {
         matches!(command, Command::Write(Write::Put { .. } | Write::Append { .. }))
     };
-    chunk.commands.iter().any(is_unique).then(|| mix_bytes(0, bytes))
+    (!chunk.is_atomic && chunk.commands.iter().any(is_unique)).then(|| mix_bytes(0, bytes))
 }
 
 /// Complains about a snapshot for a peer without data whose region is in the engine. Other snapshots may have been
