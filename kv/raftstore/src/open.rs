@@ -13,6 +13,9 @@
 //!   have no peer on this store.
 //! - The engine has data of a removed peer, and the log belongs to a peer added since: the data is
 //!   removed.
+//!
+//! Damage to the last synced batches of an engine looks like a torn write, and they are cut off. If the log has already
+//! relied on them, by a truncation or for a new region, the store refuses to start.
 
 use engine::{Cf, Direction, Engine};
 use mark::mark;
@@ -74,7 +77,7 @@ impl<M: StateMachine> Store<M> {
 
     /// Creates the peer of a new region on this store, as all stores in [`Region::peers`] must. Only for
     /// the first regions of a cluster whose stores are all new: a store that lost its disk would break
-    /// its promises.
+    /// its promises. After a crash, [`Store::open`] finishes this only for the first version of an epoch.
     ///
     /// # Errors
     /// [`Error::Inconsistent`] if this store has no peer in it, or has the region or a part of its
@@ -169,6 +172,10 @@ impl<M: StateMachine> Store<M> {
             self.out.tasks.push(Task::Destroy { region: id });
         }
         if loaded.is_none() && truncated == FIRST && !local.region.peers.is_empty() {
+            // The engine has lost a split or a snapshot. The region would begin without some of its keys.
+            if local.region.epoch.version > proto::peer::Epoch::FIRST.version {
+                return Err(broken("the engine has lost the split or snapshot that created it"));
+            }
             mark!("the engine is told of a first region");
             self.create_in_engine(local.region.clone());
         }

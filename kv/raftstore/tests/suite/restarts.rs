@@ -108,3 +108,17 @@ fn a_snapshot_replaces_an_applied_last_entry_whose_term_is_lost() {
     net.tick(1, 10);
     assert_eq!(net.host(3).status(RIGHT).damaged, []);
 }
+
+/// The engine is as it was before the split, and the log as it was afterwards.
+#[test]
+fn a_store_does_not_start_if_its_engine_has_lost_a_split() {
+    let [mut before, mut after] = [(); 2].map(|()| Net::new(3, |_| {}));
+    after.propose(1, "z+.");
+    split(&mut after);
+    after.propose(1, "z+.");
+    let (host, engine) = (after.host(3), &**before.host(3).applier.engine());
+    let (config, report) = (host.config.clone(), RecoveryReport::default());
+    let opened = Store::open(config, host.wal.reader(), &report, engine, |_| Ok(()));
+    let error = opened.map(|store| host.store = store).unwrap_err().to_string();
+    assert!(error.contains("region 2") && error.contains("has lost the split"), "{error}");
+}
