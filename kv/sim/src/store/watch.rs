@@ -12,7 +12,7 @@ use proto::peer::{PeerBody, PeerMessage, Region, RegionId};
 use proto::store::StoreMessage;
 use proto::txn::keys::decode_key;
 use raft::{Body, Entry, Payload, RoleKind};
-use raftstore::format::{AppliedState, region_key};
+use raftstore::format::{AppliedState, RegionState, region_key};
 use raftstore::{StateMachine, Store, range_of};
 
 use super::fact;
@@ -171,10 +171,13 @@ fn state_of(view: &dyn View, region: &Region) -> engine::Result<State> {
     let applied = view.get(Cf::Raft, &region_key(region.id, b'a'))?;
     let applied = applied.and_then(|bytes: Bytes| AppliedState::decode(&bytes));
     let state = view.get(Cf::Raft, &region_key(region.id, b'r'))?.unwrap_or_default();
+    // The peer may not have heard of a split or a merge yet: an applier on a full disk reports nothing.
+    let stored = RegionState::decode(&state);
+    let range = range_of(stored.as_ref().map_or(region, |it| &it.region));
     let (mut digest, mut flaw) = (mix_bytes(0, &state), None);
     for cf in RAW_CFS {
         digest = mix(digest, cf.index() as u64);
-        for pair in view.iter(cf, range_of(region), Direction::Forward) {
+        for pair in view.iter(cf, range.clone(), Direction::Forward) {
             let (key, value) = pair?;
             digest = mix_bytes(mix_bytes(digest, &key), &value);
             // Entries of keys that have others by now may stay: they are each replica's own.

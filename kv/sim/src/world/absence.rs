@@ -62,15 +62,19 @@ impl<P: Process> World<'_, P> {
 
     /// Whether the stores that stay are a quorum of every group, as any running store knows it.
     fn has_quorums(&self) -> bool {
-        let stays = |store: &&Place| self.stores.get(store).is_some_and(|it| !it.lost);
-        let is_quorum = |voters: &Vec<Place>| {
-            voters.is_empty() || voters.iter().filter(stays).count() > voters.len() / 2
-        };
         self.stores.values().filter_map(|it| it.program.as_ref()).all(|program| {
             program.logs().iter().all(|log| match program.joint_voters(log.group) {
-                Some(halves) => halves.iter().all(is_quorum),
-                None => is_quorum(&log.voters),
+                Some(halves) => halves.iter().all(|half| self.has_quorum(log.group, half)),
+                None => self.has_quorum(log.group, &log.voters),
             })
         })
+    }
+
+    /// Whether most of some voters stay. One that has left the group does not, though the others may not know that.
+    fn has_quorum(&self, group: u64, voters: &[Place]) -> bool {
+        let present = voters.iter().filter_map(|store| self.stores.get(store));
+        let staying = present
+            .filter(|it| !it.lost && !it.program.as_ref().is_some_and(|it| it.has_left(group)));
+        voters.is_empty() || staying.count() > voters.len() / 2
     }
 }
