@@ -13,7 +13,7 @@ use super::super::options::{NODES, TICK};
 use super::{World, faults, minority};
 
 /// Time allowed for convergence, in time units: some tens of election timeouts.
-pub(super) const PATIENCE: u64 = 1200 * TICK;
+const PATIENCE: u64 = 1200 * TICK;
 
 /// Maximum lag of a member, in entries, while clients are active.
 const SLACK: u64 = 40;
@@ -29,7 +29,8 @@ pub(crate) fn check(world: &mut World) -> Check {
     }
     if world.options.damaged.is_none() {
         world.quiet = true;
-        minority::do_without(world)?;
+        minority::do_without(world, PATIENCE)
+            .map_err(|why| format!("{why}: {}", describe(world)))?;
         let leader = come_to_rest(world)?;
         serve(world, leader)?;
         hand_over(world)?;
@@ -151,7 +152,7 @@ fn caught_up(world: &World, leader: u64, slack: u64) -> bool {
     opened && left && head.membership().ids().into_iter().all(near)
 }
 
-pub(super) fn describe(world: &World) -> String {
+fn describe(world: &World) -> String {
     let nodes = world.members.iter().filter_map(|member| member.node.as_ref());
     nodes
         .map(|node| {

@@ -9,10 +9,9 @@ use tinykv_raft::quorum::VoteResult;
 use super::super::invariants::Check;
 use super::super::options::{NODES, TICK};
 use super::World;
-use super::liveness::{PATIENCE, describe};
 
 /// Stops as many nodes as every applied membership can spare, waits for the others to commit, and starts them again.
-pub(super) fn do_without(world: &mut World) -> Check {
+pub(super) fn do_without(world: &mut World, patience: u64) -> Check {
     let mut ids: Vec<u64> = (1..=NODES).collect();
     ids.shuffle(&mut world.rng);
     for id in ids {
@@ -23,15 +22,11 @@ pub(super) fn do_without(world: &mut World) -> Check {
             world.lost.remove(&id);
         }
     }
-    let end = world.now + PATIENCE;
+    let end = world.now + patience;
     // A change that was under way may turn out to need a lost node.
     while has_quorums(world) && !has_committed(world) {
         if world.now >= end {
-            return Err(format!(
-                "liveness: no leader without {:?}: {}",
-                world.lost,
-                describe(world)
-            ));
+            return Err(format!("liveness: no leader without {:?}", world.lost));
         }
         world.run_until(world.now + 10 * TICK)?;
     }
