@@ -1,12 +1,12 @@
 //! Requests and elections around a split.
 
 use engine::Cf;
-use proto::peer::{RegionId, StoreId};
+use proto::peer::{Region, RegionId, StoreId};
 use proto::store::StoreMessage;
 use raft::{NodeId, ReadMode};
 use raftstore::{NewRegion, Split};
 use tinykv_node::format::encode_key;
-use tinykv_node::{Chunk, Read, Request, Response, Write};
+use tinykv_node::{Chunk, Command, Read, Request, Response, Write};
 
 use crate::cluster::{Cluster, STORES, region};
 
@@ -16,6 +16,24 @@ fn split(cluster: &mut Cluster, leader: u64) {
     let parts = vec![NewRegion { id: RegionId(2), start: encode_key(b"m"), peers }];
     let split = Split { epoch: cluster.raft(leader).region(RegionId(1)).unwrap().epoch, parts };
     cluster.raft_mut(leader).split(1 << 40, RegionId(1), &split, 20);
+}
+
+fn write_and_read(key: &'static str) -> [Command; 2] {
+    let write = Write::Add { cf: Cf::Default, key: key.into(), delta: 1 };
+    [write.into(), Read::Get { cf: Cf::Default, key: key.into() }.into()]
+}
+
+/// Returns stores that have heard of some regions, then got one, and have elected its leader.
+fn misinformed(heard: &[Region], own: &Region) -> Cluster {
+    let mut cluster = Cluster::open(0, ReadMode::Quorum, None);
+    for store in STORES {
+        let regions = heard.iter().map(|it| (it.clone(), None)).collect();
+        cluster.node(store).step(StoreId(store % 3 + 1), StoreMessage::Located { regions });
+        cluster.raft_mut(store).bootstrap(own.clone()).unwrap();
+    }
+    let is_led = |it: &Cluster| STORES.iter().any(|id| it.raft(*id).is_leader(own.id));
+    cluster.until("it has a leader", is_led);
+    cluster
 }
 
 /// Requests arrive at every store in every round of a split, a transfer, or both.
@@ -35,9 +53,7 @@ fn no_request_waits_for_a_tick() {
         let mut calls = 0;
         for _ in 0..12 {
             for (store, key) in STORES.into_iter().flat_map(|store| [(store, "a"), (store, "z")]) {
-                let write = Write::Add { cf: Cf::Default, key: key.into(), delta: 1 };
-                for command in [write.into(), Read::Get { cf: Cf::Default, key: key.into() }.into()]
-                {
+                for command in write_and_read(key) {
                     calls += 1;
                     cluster.node(store).request(Request::new(
                         Chunk::from(vec![command]).into(),
@@ -58,20 +74,11 @@ fn no_request_waits_for_a_tick() {
 /// The stores hear of the region as it is after a split, and get it as it was before.
 #[test]
 fn a_leader_that_is_behind_its_directory_lets_requests_wait() {
-    let mut cluster = Cluster::open(0, ReadMode::Quorum, None);
     let mut later = region(1, 1);
     (later.end, later.epoch.version) = (encode_key(b"m"), later.epoch.version + 1);
-    for store in STORES {
-        let located = StoreMessage::Located { regions: vec![(later.clone(), None)] };
-        cluster.node(store).step(StoreId(store % 3 + 1), located);
-        cluster.raft_mut(store).bootstrap(region(1, 1)).unwrap();
-    }
-    let is_led = |it: &Cluster| STORES.iter().any(|id| it.raft(*id).is_leader(RegionId(1)));
-    cluster.until("it has a leader", is_led);
+    let mut cluster = misinformed(&[later], &region(1, 1));
     let leader = cluster.leader(1);
-    let write = Write::Add { cf: Cf::Default, key: "a".into(), delta: 1 };
-    let commands = [write.into(), Read::Get { cf: Cf::Default, key: "a".into() }.into()];
-    for (call, command) in (1..).zip(commands) {
+    for (call, command) in (1..).zip(write_and_read("a")) {
         let node = cluster.node(leader);
         node.request(Request::new(Chunk::from(vec![command]).into(), 20, call));
         (0..10).for_each(|_| drop(node.ready()));
@@ -85,23 +92,14 @@ fn a_leader_that_is_behind_its_directory_lets_requests_wait() {
 /// The stores hear of the region as it is before a merge, and of a later neighbour. They get it as it is in between.
 #[test]
 fn a_leader_serves_its_region_although_it_has_heard_of_a_later_neighbour() {
-    let mut cluster = Cluster::open(0, ReadMode::Quorum, None);
     let (mut earlier, mut merged, mut neighbour) = (region(1, 1), region(1, 1), region(1, 1));
     earlier.end = encode_key(b"m");
     merged.epoch.version += 1;
     (neighbour.id, neighbour.start) = (RegionId(2), encode_key(b"m"));
     neighbour.epoch.version += 2;
-    for store in STORES {
-        let regions = vec![(earlier.clone(), None), (neighbour.clone(), None)];
-        cluster.node(store).step(StoreId(store % 3 + 1), StoreMessage::Located { regions });
-        cluster.raft_mut(store).bootstrap(merged.clone()).unwrap();
-    }
-    let is_led = |it: &Cluster| STORES.iter().any(|id| it.raft(*id).is_leader(RegionId(1)));
-    cluster.until("it has a leader", is_led);
+    let mut cluster = misinformed(&[earlier, neighbour], &merged);
     let leader = cluster.leader(1);
-    let write = Write::Add { cf: Cf::Default, key: "a".into(), delta: 1 };
-    let commands = [write.into(), Read::Get { cf: Cf::Default, key: "a".into() }.into()];
-    for (call, command) in (1..).zip(commands) {
+    for (call, command) in (1..).zip(write_and_read("a")) {
         cluster.node(leader).request(Request::new(Chunk::from(vec![command]).into(), 20, call));
         (0..20).for_each(|_| _ = cluster.round());
         assert!(matches!(cluster.answers.get(&call), Some(Ok(_))), "call {call}");
