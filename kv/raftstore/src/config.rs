@@ -56,7 +56,7 @@ pub struct Config {
     pub hibernate_ticks: u32,
     /// Ticks after which a comparison of a region's peers ends without the checksums that are missing.
     pub comparison_ticks: u32,
-    /// Ticks after which peers that hibernate ask whether they are still members, periodically. At
+    /// Ticks after which peers that hibernate or have links ask whether they are still members, periodically. At
     /// least 1.
     pub hibernation_check_ticks: u32,
 }

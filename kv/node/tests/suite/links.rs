@@ -216,6 +216,24 @@ fn a_follower_that_misses_its_removal_soon_gives_its_copy_up() {
     assert_eq!(cluster.node(removed).status().unwrap().unready, None);
 }
 
+/// The link hides that its leader is silent, and the repair keeps it from hibernating.
+#[test]
+fn a_damaged_follower_that_misses_every_word_of_its_removal_gives_its_copy_up() {
+    let mut cluster = cluster(&STORES);
+    let (leader, region) = (cluster.leader(2), RegionId(2));
+    let removed = leader % 3 + 1;
+    cluster.deaf = Some((removed, region));
+    let remove = proto::admin::Request::RemovePeer { region: 2, store: removed };
+    let call = cluster.ask(leader, tinykv_node::Op::Admin(remove));
+    assert!(cluster.answers[&call].is_ok(), "{:?}", cluster.answers[&call]);
+    cluster.raft_mut(removed).found_damaged(region, "a bad checksum".to_owned());
+    cluster.ticks(20);
+    cluster.deaf = None;
+    assert!(cluster.raft(removed).is_data_damaged(region));
+    cluster.ticks(CHECK_TICKS + 200);
+    assert_eq!(cluster.raft(removed).region(region), None);
+}
+
 /// Removes the leader of region 2 while its store is paused, so that it never sees a link go down. Returns that store.
 fn remove_paused_leader(cluster: &mut Cluster) -> u64 {
     let paused = cluster.leader(2);

@@ -96,6 +96,8 @@ pub struct Cluster {
     pub waits: Vec<scheduler::WaitFor>,
     /// A region whose peers do not hear each other.
     pub severed: Option<RegionId>,
+    /// A store to which no messages of a region come.
+    pub deaf: Option<(u64, RegionId)>,
     /// A store to which no outcomes of forwarded requests come.
     pub loses_outcomes: Option<u64>,
     pub answers: BTreeMap<u64, Outcome>,
@@ -200,6 +202,7 @@ impl Cluster {
             starved: BTreeSet::new(),
             waits: Vec::new(),
             severed: None,
+            deaf: None,
             loses_outcomes: None,
             answers: BTreeMap::new(),
             asked: 0,
@@ -335,7 +338,9 @@ impl Cluster {
         let is_append = appended(message).is_some();
         let is_lost = match message {
             StoreMessage::Forwarded { .. } => self.loses_outcomes == Some(to),
-            StoreMessage::Peer(message) => self.severed == Some(message.region),
+            StoreMessage::Peer(message) => {
+                self.severed == Some(message.region) || self.deaf == Some((to, message.region))
+            }
             _ => false,
         };
         self.is_heard(from, to) && !is_lost && !(is_append && self.starved.contains(&to))

@@ -39,8 +39,17 @@ use crate::format::{self, LocalState};
 use crate::machine::StateMachine;
 use crate::task::Task;
 
-/// Number of stores beside those of its peers that a hibernating peer asks at a time.
+/// Number of stores in [`Asked::Sample`].
 const SAMPLED_STORES: usize = 4;
+
+/// The stores that a peer asks whether it is still a member, beside those of its peers. These may all be gone.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Asked {
+    /// For a peer that has a reason to doubt.
+    All,
+    /// For the routine question, which so reaches every store in time.
+    Sample,
+}
 
 impl<M: StateMachine> Store<M> {
     /// Removes a peer from this store permanently.
@@ -97,7 +106,7 @@ impl<M: StateMachine> Store<M> {
     }
 
     /// Asks other stores whether this store's peer is still a member of a region.
-    pub(super) fn ask_whether_member(&mut self, region: RegionId) {
+    pub(super) fn ask_whether_member(&mut self, region: RegionId, asked: Asked) {
         let Some(peer) = self.peers.get_mut(&region) else { return };
         mark!("a peer asks whether it is still a member");
         while peer.question == 0 {
@@ -106,8 +115,7 @@ impl<M: StateMachine> Store<M> {
         let (from, epoch) = (peer.me, peer.region.epoch);
         let whoever = |store: &StoreId| Peer { store: *store, ..Peer::default() };
         let (stores, mut others) = (self.addresses.keys(), BTreeMap::new());
-        // One that hibernates misses nobody. All its peers may be gone, so in time it asks every store.
-        if peer.hibernation.since.is_some() && stores.len() > SAMPLED_STORES {
+        if asked == Asked::Sample && stores.len() > SAMPLED_STORES {
             let first = rand::Rng::next_u64(&mut self.rng) as usize % stores.len();
             let sampled = stores.cycle().skip(first).take(SAMPLED_STORES);
             others.extend(sampled.map(|store| (*store, whoever(store))));
@@ -227,7 +235,7 @@ impl<M: StateMachine> Store<M> {
             peer.hibernation.trial_ticks = u16::try_from(two_checks).unwrap_or(u16::MAX);
         }
         if self.is_abandoned(region) {
-            self.ask_whether_member(region);
+            self.ask_whether_member(region, Asked::All);
         }
         self.doubt_leader(region);
     }

@@ -34,14 +34,16 @@
 //! promise not to vote ends no earlier. Everything else affects only liveness: if a voter is awake while its leader
 //! hibernates, or one of these messages is lost, the voter's campaign wakes the others.
 //!
-//! A peer that was removed while it hibernated hears nothing of that. So all that hibernate ask every
-//! `hibernation_check_ticks` whether they are still members, as those without a leader do.
+//! A peer that was removed while it hibernated hears nothing of that, and one that a link covers misses no leader, even
+//! while it is awake. So all of them ask every `hibernation_check_ticks` whether they are still members, as those without
+//! a leader do.
 
 use mark::mark;
 use proto::peer::{PeerBody, PeerMessage, RegionId, StoreId};
 use raft::NodeId;
 
 use super::Store;
+use super::gone::Asked;
 use crate::machine::StateMachine;
 
 impl<M: StateMachine> Store<M> {
@@ -115,8 +117,8 @@ impl<M: StateMachine> Store<M> {
         }
     }
 
-    /// Lets peers that hibernate ask whether they are still members: each tick those that are next, so
-    /// that all have asked within `hibernation_check_ticks`.
+    /// Lets the peers that would not miss their leader ask whether they are still members: each tick those that are next,
+    /// so that all have asked within `hibernation_check_ticks`.
     pub(super) fn check_hibernating(&mut self) {
         let (peers, ticks) =
             (self.peers.ids().len() as u64, self.config.hibernation_check_ticks.max(1));
@@ -132,8 +134,8 @@ impl<M: StateMachine> Store<M> {
             _ => RegionId(0),
         };
         for region in next {
-            if !self.active.contains(&region) {
-                self.ask_whether_member(region);
+            if self.links.is_on() || !self.active.contains(&region) {
+                self.ask_whether_member(region, Asked::Sample);
             }
         }
     }

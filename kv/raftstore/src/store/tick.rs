@@ -4,6 +4,7 @@ use mark::mark;
 use proto::peer::{PeerBody, PeerMessage, RegionError, RegionId};
 
 use super::Store;
+use super::gone::Asked;
 use crate::config::Config;
 use crate::machine::StateMachine;
 use crate::peer::Peer;
@@ -81,7 +82,7 @@ impl<M: StateMachine> Store<M> {
         let is_comparing = peer.comparison.as_ref().is_some_and(|it| !it.is_over);
         let source = peer.merge.source().cloned();
         if is_stale {
-            self.ask_whether_member(id);
+            self.ask_whether_member(id, Asked::All);
         }
         if is_damaged {
             self.tick_repair(id);
