@@ -22,6 +22,9 @@ const GROUP_BYTES: usize = 8;
 /// Last byte of a full group that is followed by another one.
 const MORE: u8 = 0xff;
 
+/// Maximum length of a [`lookup_key`] on the stack.
+const LOOKUP_BYTES: usize = 128;
+
 /// Maximum length of a user's key in bytes: encoded and with a timestamp, it is within the engine's limit.
 pub const KEY_BYTES_MAX: usize = 56 << 10;
 
@@ -43,9 +46,10 @@ pub fn encode_key(user_key: &[u8]) -> Bytes {
 /// second allocation.
 #[must_use]
 pub fn encode_key_with(user_key: &[u8], suffix: &[u8]) -> Vec<u8> {
-    let groups = user_key.len() / GROUP_BYTES + 1;
-    let mut key = Vec::with_capacity(1 + groups * (GROUP_BYTES + 1) + suffix.len());
-    write_key(user_key, |part| key.extend_from_slice(part));
+    let len = encoded_len(user_key);
+    let mut key = Vec::with_capacity(len + suffix.len());
+    key.resize(len, 0);
+    write_key(user_key, &mut key);
     key.extend_from_slice(suffix);
     key
 }
@@ -54,23 +58,31 @@ pub fn encode_key_with(user_key: &[u8], suffix: &[u8]) -> Vec<u8> {
 #[inline]
 #[must_use]
 pub fn lookup_key(user_key: &[u8]) -> impl Deref<Target = [u8]> + use<> {
-    let mut key = SmallVec::<[u8; 128]>::new();
-    write_key(user_key, |part| key.extend_from_slice(part));
+    let mut key = match encoded_len(user_key) {
+        len @ ..=LOOKUP_BYTES => SmallVec::from_buf_and_len([0; LOOKUP_BYTES], len),
+        len => SmallVec::from_vec(vec![0; len]),
+    };
+    write_key(user_key, &mut key);
     key
 }
 
+fn encoded_len(user_key: &[u8]) -> usize {
+    1 + (user_key.len() / GROUP_BYTES + 1) * (GROUP_BYTES + 1)
+}
+
+/// Encodes a key into zeros of its [`encoded_len`]. All copies but the last have a fixed size, and so are no calls.
 #[inline]
-fn write_key(user_key: &[u8], mut write: impl FnMut(&[u8])) {
+fn write_key(user_key: &[u8], out: &mut [u8]) {
     let (full, last) = user_key.as_chunks::<GROUP_BYTES>();
-    write(&[TXN]);
-    for group in full {
-        write(group);
-        write(&[MORE]);
+    out[0] = TXN;
+    let (groups, _) = out[1..].as_chunks_mut::<{ GROUP_BYTES + 1 }>();
+    for (group, bytes) in groups.iter_mut().zip(full) {
+        group[..GROUP_BYTES].copy_from_slice(bytes);
+        group[GROUP_BYTES] = MORE;
     }
-    let mut group = [0; GROUP_BYTES + 1];
+    let group = &mut groups[full.len()];
     group[..last.len()].copy_from_slice(last);
     group[GROUP_BYTES] = MORE - (GROUP_BYTES - last.len()) as u8;
-    write(&group);
 }
 
 /// Decodes an engine's key to the user's key and what follows it; `None` if it is not valid.
@@ -134,6 +146,14 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
+
+    #[test]
+    fn a_lookup_key_is_the_same_on_the_stack_and_on_the_heap() {
+        for len in 0..2 * LOOKUP_BYTES {
+            let key = vec![7; len];
+            assert_eq!(decode_key(&lookup_key(&key)), Some((key.into(), &[][..])));
+        }
+    }
 
     #[test]
     fn a_key_is_encoded_as_drawn() {
