@@ -110,6 +110,7 @@ impl Piece<'_> {
 impl Reducer for Piece<'_> {
     fn add(&mut self, key: &[u8], value: &[u8]) -> bool {
         self.seen += 1;
+        let value = if self.needs_values() { value } else { row::EMPTY };
         if is_sampled(key, self.program.sampling) && !self.absorb(key, value).unwrap_or(false) {
             let pair = self.output.pair(self.program, key, value);
             self.bytes += pair.0.len() + pair.1.len();
@@ -131,6 +132,11 @@ impl Reducer for Piece<'_> {
 
     fn ranges(&self) -> Option<Vec<Range<Bytes>>> {
         self.ranges.clone()
+    }
+
+    fn needs_values(&self) -> bool {
+        let Program { inputs, outputs, .. } = self.program;
+        !inputs.is_empty() || outputs.as_ref().is_none_or(|it| !it.is_empty())
     }
 }
 
@@ -197,6 +203,24 @@ mod tests {
             Some(1)
         );
         assert_eq!(returned(&filter(field(0))), Some(2));
+    }
+
+    #[test]
+    fn a_program_without_columns_needs_no_values_and_returns_empty_rows() {
+        let run = |program: Program| {
+            reduce(&program.encode(), 10, false, |reducer| {
+                reducer.add(b"", b"");
+                Some((reducer.needs_values(), reducer.finish()))
+            })
+            .unwrap()
+        };
+        let returning = |outputs| Program { outputs, ..Program::default() };
+        let empty = (Bytes::new(), row::encode_data([]).into());
+        assert_eq!(run(returning(Some(vec![]))), (false, vec![empty]));
+        assert!(run(returning(None)).0);
+        assert!(run(returning(Some(vec![1]))).0);
+        let inputs = vec![(1, Type::INT, Value::Null)];
+        assert!(run(Program { inputs, ..returning(Some(vec![])) }).0);
     }
 
     #[test]

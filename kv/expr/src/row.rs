@@ -17,6 +17,9 @@ use crate::value;
 
 const VERSION: u8 = 1;
 
+/// A row without cells.
+pub(crate) const EMPTY: &[u8] = &[VERSION];
+
 /// The id of a column, and the bytes of its value unless that is null.
 pub type Cell<'a> = (u32, Option<&'a [u8]>);
 

@@ -27,6 +27,7 @@ const RECORDS_PER_RANGE: usize = 4;
 struct Pass<'a> {
     view: &'a dyn View,
     reducer: &'a mut dyn Reducer,
+    needs_values: bool,
     long_values: LongValues<'a>,
     ts: Timestamp,
     /// Number of further records after which the pass ends with the next key.
@@ -137,6 +138,7 @@ impl<'a> Pass<'a> {
         let (run, pending) = (Run::default(), Vec::new());
         Pass {
             view,
+            needs_values: reducer.needs_values(),
             reducer,
             long_values,
             ts,
@@ -166,13 +168,15 @@ impl<'a> Pass<'a> {
 
     fn walk(&mut self, range: Range, direction: Direction) -> engine::Result<()> {
         let (view, mut failure) = (self.view, None);
+        let mut walk = Walk::new(Cf::Write, range, direction);
+        walk.needs_prefixes_only = !self.needs_values;
         let mut visit = |key: &[u8], record: &[u8]| {
             self.visit(key, record, direction).unwrap_or_else(|error| {
                 failure = Some(error);
                 Next::Stop
             })
         };
-        view.walk(Walk::new(Cf::Write, range, direction), &mut Visitor::new(&mut visit))?;
+        view.walk(walk, &mut Visitor::new(&mut visit))?;
         failure.map_or(Ok(()), Err)
     }
 
@@ -215,6 +219,9 @@ impl<'a> Pass<'a> {
     /// Handles the record that decides the value of a key. Returns whether the pass goes on.
     fn settle(&mut self, key: &[u8], record: &[u8]) -> engine::Result<bool> {
         let takes_more = match Record::parse(record) {
+            Some((Record { kind: RecordKind::Put, .. }, _)) if !self.needs_values => {
+                self.reducer.add(key, &[])
+            }
             Some((_, Some(value))) => self.reducer.add(key, value),
             Some((Record { kind: RecordKind::Put, start_ts, .. }, None)) => {
                 self.long_values.reach(key);

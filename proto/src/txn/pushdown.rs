@@ -24,6 +24,11 @@ pub trait Reducer {
     fn ranges(&self) -> Option<Vec<Range<Bytes>>> {
         None
     }
+
+    /// Whether it looks at values. If not, a scan need not read them, and passes empty ones.
+    fn needs_values(&self) -> bool {
+        true
+    }
 }
 
 #[derive(Serialize, Deserialize)]

@@ -69,6 +69,10 @@ impl Reducer for Limited<'_> {
     fn ranges(&self) -> Option<Vec<Range<Bytes>>> {
         self.reducer.ranges()
     }
+
+    fn needs_values(&self) -> bool {
+        self.reducer.needs_values()
+    }
 }
 
 #[cfg(test)]

@@ -82,9 +82,9 @@ impl View for Skipping {
     }
 
     fn walk(&self, walk: Walk, visitor: &mut Visitor<'_>) -> Result<bool> {
-        for range in self.parts(walk.cf, walk.range, walk.direction) {
-            let mut part = Walk::new(walk.cf, range, walk.direction);
-            part.may_block = walk.may_block;
+        for range in self.parts(walk.cf, walk.range.clone(), walk.direction) {
+            let mut part = walk.clone();
+            part.range = range;
             if !self.view.walk(part, visitor)? {
                 return Ok(false);
             }

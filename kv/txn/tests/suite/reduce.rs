@@ -1,11 +1,14 @@
 //! A reducer gets the pairs that a scan returns.
 
 use std::ops::Range;
+use std::sync::Arc;
 
 use bytes::Bytes;
+use engine::{Cf, Direction, Entries, Memory, Next, Pairs, Prefix, View, Visitor, Walk};
 use proto::txn::keys::decode_key;
 use proto::txn::pushdown::Reducer;
 use proto::txn::{KeyError, Read, ReadPoint, Response};
+use txn::Gaps;
 
 use crate::store::{Store, b, only_error, prewrite, put, ts};
 
@@ -116,4 +119,69 @@ fn a_reducer_with_ranges_meets_neither_the_keys_nor_the_locks_between_them() {
     }
     let error = only_error(piece(b(""), (999, 999), &[("a", "b"), ("e", "f"), ("g", "h")]));
     assert!(matches!(error, KeyError::Locked(lock) if lock.key == "e"));
+}
+
+/// Wants no values.
+struct KeysOnly(Keep);
+
+impl Reducer for KeysOnly {
+    fn add(&mut self, key: &[u8], value: &[u8]) -> bool {
+        self.0.add(key, value)
+    }
+
+    fn finish(&mut self) -> Vec<(Bytes, Bytes)> {
+        self.0.finish()
+    }
+
+    fn needs_values(&self) -> bool {
+        false
+    }
+}
+
+/// A view that has only what bitcask keeps in memory of records and values.
+#[derive(Debug)]
+struct Prefixes(Arc<dyn View>);
+
+impl View for Prefixes {
+    fn get(&self, cf: Cf, _: &[u8]) -> engine::Result<Option<Bytes>> {
+        panic!("a value of {cf:?} is read")
+    }
+
+    fn iter(&self, cf: Cf, range: engine::Range, direction: Direction) -> Pairs<'_> {
+        assert_eq!(cf, Cf::Lock);
+        self.0.iter(cf, range, direction)
+    }
+
+    fn keys(&self, cf: Cf, range: engine::Range, direction: Direction) -> Entries<'_> {
+        self.0.keys(cf, range, direction)
+    }
+
+    fn walk(&self, walk: Walk, visitor: &mut Visitor<'_>) -> engine::Result<bool> {
+        assert!(walk.needs_prefixes_only, "whole records are read");
+        let mut visit = |key: &[u8], value: &[u8]| {
+            let goes_on = visitor.skips(key) || visitor.visit(key, &Prefix::of(value));
+            if goes_on { Next::Pair } else { Next::Stop }
+        };
+        self.0.walk(walk, &mut Visitor::new(&mut visit))
+    }
+}
+
+#[test]
+fn a_reducer_that_needs_no_values_gets_the_keys_without_reading_any() {
+    let gaps = Arc::new(Gaps::with_minimum(Arc::new(Memory::new()), 2));
+    let (mut store, long) = (Store::on(Arc::clone(&gaps) as _), "long".repeat(100));
+    let before = gaps.moment();
+    for (round, number) in (1..4).flat_map(|round| (0..30).map(move |it| (round, it))) {
+        let value = [None, Some(""), Some("short"), Some(&long[..])][(number / round) as usize % 4];
+        store.write(&"k".repeat(number as usize), 10 * round, 10 * round + 1, value);
+    }
+    assert!(gaps.moment() > before, "some deleted keys form a gap");
+    for (at, reverse) in [11, 25, 99].into_iter().flat_map(|at| [(at, false), (at, true)]) {
+        let read = scan(b(""), None, reverse, ReadPoint::at(ts(at)));
+        let Response::Pairs { mut pairs, .. } = store.read(&read) else { panic!("no pairs") };
+        pairs.iter_mut().for_each(|(_, value)| value.clear());
+        let view = gaps.skip(Arc::new(Prefixes(store.view())), gaps.moment(), ts(at));
+        let reduced = txn::reduce(&*view, &read, &mut KeysOnly(Keep(vec![], 999)), 999);
+        assert_eq!(reduced.unwrap(), Some(Response::Pairs { pairs, next: None }), "at {at}");
+    }
 }
