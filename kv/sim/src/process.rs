@@ -86,6 +86,11 @@ pub trait Process: Sized {
         0
     }
 
+    /// Whether these clients seldom die. The locks of a dead one hold up the others for seconds.
+    fn has_sturdy_clients(_features: &Features) -> bool {
+        false
+    }
+
     /// Whether these clients are SQL servers.
     fn has_sql(_features: &Features) -> bool {
         false

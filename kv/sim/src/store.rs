@@ -84,7 +84,7 @@ pub struct Store {
     watch: Watch,
     suspicions: Suspicions,
     scheduling: Scheduling,
-    /// Stand-in for the schedulers of a scenario without any.
+    /// Places the regions instead of the schedulers.
     shuffle: Option<Shuffle>,
     output: Output<Message>,
     /// Clients name the region that they want.
@@ -169,7 +169,7 @@ impl Store {
             probed: BTreeMap::new(),
             rng: stream(setup.seed, "store", name),
         };
-        if store.shuffle.is_none() {
+        if store.shuffle.is_none() || store.has_scheduler {
             store.node.bound_timestamps();
         }
         for state in store.states()? {
@@ -277,6 +277,10 @@ impl Process for Store {
 
     fn transactions(features: &Features) -> u64 {
         settings::transactions(features)
+    }
+
+    fn has_sturdy_clients(features: &Features) -> bool {
+        feature(features, "brisk", 0u64) == 1
     }
 
     fn has_sql(features: &Features) -> bool {

@@ -124,7 +124,11 @@ impl Scheduling {
 impl Store {
     /// Sends a request of the node to the scheduler that is thought to lead.
     pub(super) fn send_to_scheduler(&mut self, request: Request) {
-        if let Some(shuffle) = &mut self.shuffle {
+        // Without timestamps, no region would commit in one phase while others move and merge.
+        let is_of_transactions = matches!(request, Request::Timestamps { .. } | Request::Wait(_));
+        if let Some(shuffle) = &mut self.shuffle
+            && !(self.has_scheduler && is_of_transactions)
+        {
             let answer = match request {
                 Request::Heartbeat(heartbeat) => {
                     Some(Answer::Heard(Box::new(shuffle.hear(self.ticks, *heartbeat))))

@@ -10,8 +10,9 @@ use rand::rngs::SmallRng;
 use wal::TailPolicy;
 
 use crate::fault::{self, Fault, Planned};
+use crate::network::Conditions;
 use crate::process::{Features, Setup};
-use crate::queue::SECOND;
+use crate::queue::{MILLI, SECOND};
 use crate::random::{mix, stream};
 use crate::scenario::Scenario;
 
@@ -64,6 +65,9 @@ const TRANSACTIONS: [u64; 8] = [0, 0, 0, 0, 0, 0, 0, 3];
 
 /// Share of the runs with transactions whose clients are SQL servers.
 const SQL_SHARE: f64 = 0.4;
+
+/// Share of the runs with transactions that are [brisk](make_brisk).
+const BRISK_SHARE: f64 = 0.4;
 
 /// Share of the runs with faults in which single threads stall too. Wide runs have their own stalls.
 const STALLS_SHARE: f64 = 0.25;
@@ -138,6 +142,11 @@ pub(super) fn adapt(scenario: &mut Scenario) {
         scenario.features.entry("region_keys".to_owned()).and_modify(|keys| *keys *= 4);
         scenario.duration = scenario.duration.max(10 * SECOND);
     }
+    let is_brisk =
+        count > 0 && !has_collections && stream(scenario.seed, "brisk", 0).random_bool(BRISK_SHARE);
+    if is_brisk {
+        make_brisk(scenario);
+    }
     let choice = stream(scenario.seed, "comparisons", 0).random_range(0..COMPARISON_TICKS.len());
     scenario.features.insert("comparison_ticks".to_owned(), COMPARISON_TICKS[choice]);
     let choice = stream(scenario.seed, "links", 0).random_range(0..LINKS.len());
@@ -181,6 +190,16 @@ pub(super) fn adapt(scenario: &mut Scenario) {
     } else {
         scenario.faults.retain(|planned| !matches!(planned.fault, Fault::Member { .. }));
     }
+}
+
+/// Lets many transactions meet each change of a leader or a range. Otherwise their clients mostly wait for lost messages,
+/// and for the locks of dead clients.
+fn make_brisk(scenario: &mut Scenario) {
+    scenario.features.insert("brisk".to_owned(), 1);
+    scenario.features.insert("transactions".to_owned(), 5);
+    scenario.network = Conditions { delay: (200, MILLI), slow: 0, loss: 0, ..scenario.network };
+    (scenario.clients.count, scenario.clients.timeout) = (1, 500 * MILLI);
+    scenario.duration = scenario.duration.max(10 * SECOND);
 }
 
 /// Decides whether a disk may rot or be lost while members change. If so, regions keep three voters, and so a quorum.

@@ -1,4 +1,4 @@
-//! A stand-in for the schedulers of a scenario without any: it hands out ids, and moves peers at random.
+//! A stand-in for the placement of the schedulers: it hands out ids, and moves peers at random.
 //!
 //! Each store has its own. So no two may hand out the same id, and the id of a peer must be higher than all
 //! that its region had on the store before: it follows from the epoch, which only one change can have.
@@ -40,7 +40,7 @@ pub(super) struct Shuffle {
 }
 
 impl Shuffle {
-    /// Returns none if the scenario has schedulers. What is left of the ids is lost with each start.
+    /// Returns none if the schedulers place the regions. What is left of the ids is lost with each start.
     pub(super) fn new(setup: &Setup<'_>, rng: SmallRng) -> Option<Shuffle> {
         let ticks = feature(setup.features, "shuffle", 0);
         let next_id = setup.store << 40 | u64::from(setup.life) << 20;

@@ -13,7 +13,7 @@ use sql::{Fiber, Instance, Kind, Options, Rows, Session, Value};
 use tokio::runtime::{Builder, Runtime};
 
 use super::history::{Outcome, Step, Txn};
-use super::workload::{Program, RESTART, THINK};
+use super::workload::{Program, RESTART, THINK, await_commit};
 use crate::queue::Micros;
 
 /// Stack of a statement. Those of the workloads are shallow.
@@ -38,12 +38,14 @@ const SET_UP: [&str; 5] = [
 const MIGRATION: [&str; 2] =
     ["DROP INDEX balance ON accounts", "CREATE INDEX balance ON accounts (balance)"];
 
-/// Queries whose values add up to the bank's total: from the rows, from the index, and computed in the stores.
-const TOTALS: [&str; 4] = [
+/// Queries whose values add up to the bank's total: from the rows, from the index, and computed in the stores. The last one
+/// counts the rows, without their values.
+const TOTALS: [&str; 5] = [
     "SELECT balance FROM accounts",
     "SELECT balance FROM accounts WHERE balance > -1000000",
     "SELECT SUM(balance) FROM accounts",
     "SELECT balance FROM accounts WHERE balance + id <> id ORDER BY balance + 0 LIMIT 4",
+    "SELECT COUNT(*) - 4 FROM accounts",
 ];
 
 /// A session whose statements are futures.
@@ -192,11 +194,12 @@ impl SqlProgram {
                 self.crowd(id, self.random(3) > 0).await?;
                 Vec::new()
             }
-            16 => {
+            16..19 => return self.append_in_public(id).await,
+            19 => {
                 self.migrate(id).await?;
                 Vec::new()
             }
-            17..26 => return self.appends().await,
+            20..27 => return self.appends().await,
             _ => return self.transfer().await,
         };
         self.note(Outcome::Committed, steps);
@@ -216,14 +219,37 @@ impl SqlProgram {
         self.commit(&transfer, Vec::new(), false).await
     }
 
+    /// Appends to a list while another session begins to read all lists, first one by one and then together.
+    async fn append_in_public(&mut self, id: u64) -> sql::Result<()> {
+        let mut witness = self.another_session().await?;
+        let read_twice = async move {
+            await_commit(&*witness.program.host).await;
+            witness.begin();
+            witness.connection.query("BEGIN").await?;
+            let (first, mut steps) = (witness.random(ROWS), Vec::new());
+            for id in first..first + ROWS {
+                steps.push(witness.read(id % ROWS, "").await?);
+            }
+            witness.hold_locks().await;
+            steps.extend(witness.scan().await?);
+            witness.commit("COMMIT", steps, false).await
+        };
+        // A witness that fails stays in the log as aborted.
+        join(self.autocommit(id, true), read_twice).await.0
+    }
+
+    async fn another_session(&self) -> sql::Result<SqlProgram> {
+        let mut connection = Connection::open(&self.instance).await?;
+        connection.query(SET_UP[0]).await?;
+        let (program, instance) = (self.program.clone(), self.instance.clone());
+        Ok(SqlProgram { program, instance, connection, number: 0 })
+    }
+
     /// Lets several sessions write at once, mostly the same row, so that their statements share commits.
     async fn crowd(&self, id: u64, appends: bool) -> sql::Result<()> {
         let mut statements = Vec::new();
         for _ in 0..CROWD {
-            let mut connection = Connection::open(&self.instance).await?;
-            connection.query(SET_UP[0]).await?;
-            let (program, instance) = (self.program.clone(), self.instance.clone());
-            let mut member = SqlProgram { program, instance, connection, number: 0 };
+            let mut member = self.another_session().await?;
             let id = (id + u64::from(self.random(4) == 0)) % ROWS;
             statements.push(async move {
                 member.begin();
@@ -237,8 +263,7 @@ impl SqlProgram {
 
     /// Changes the schema while other sessions of this server write, and checks that no write has missed the index.
     async fn migrate(&self, id: u64) -> sql::Result<()> {
-        let mut connection = Connection::open(&self.instance).await?;
-        connection.query(SET_UP[0]).await?;
+        let mut connection = self.another_session().await?.connection;
         for statement in MIGRATION {
             // Whichever of them fails, the table must be whole.
             let _ = join(connection.query(statement), self.crowd(id, false)).await;

@@ -1,5 +1,7 @@
 //! Workload of transactional clients: appends to lists, transfers of money, and garbage collection.
 
+mod witness;
+
 use std::sync::{Arc, Mutex, PoisonError};
 
 use bytes::Bytes;
@@ -13,6 +15,7 @@ use proto::scheduler::{Request as SchedulerRequest, ServiceSafePoint};
 use super::history::{Outcome, Step, Txn};
 use crate::network::Place;
 use crate::queue::{MILLI, Micros};
+pub(super) use witness::await_commit;
 
 /// Keys of the lists that all clients share. They are neighbours, as are those of the accounts.
 pub const LISTS: [&str; 4] = ["list0", "list1", "list2", "list3"];
@@ -137,6 +140,13 @@ impl Program {
 
     /// Begins a transaction whose versions are kept until the client begins another one.
     async fn begin(&self, locks: bool) -> Result<Logged<'_>> {
+        let logged = self.open(locks).await?;
+        self.hold(self.place, logged.txn.start_ts()).await?;
+        Ok(logged)
+    }
+
+    /// Begins a transaction without a safe point of its own.
+    async fn open(&self, locks: bool) -> Result<Logged<'_>> {
         let begin = self.host.now();
         let commit = match self.host.random(4) {
             0 => CommitProtocol::TwoPhase,
@@ -152,7 +162,10 @@ impl Program {
         if locks && self.host.random(2) == 0 {
             txn.allow_memory_locks();
         }
-        self.hold(self.place, txn.start_ts()).await?;
+        // A new timestamp as the lower bound of the commit would hide most reads that a leader has forgotten.
+        if self.host.random(2) == 0 {
+            txn.order_by_start();
+        }
         let mut log = self.log.lock().unwrap_or_else(PoisonError::into_inner);
         let (client, outcome, steps) = (self.place, Outcome::Aborted, Vec::new());
         let (is_serializable, end) = (isolation == Isolation::Serializable, Micros::MAX);
@@ -171,7 +184,7 @@ impl Program {
                 _ => txn.append(key).await?,
             }
         }
-        txn.commit().await
+        txn.commit_in_public().await
     }
 
     /// Moves money from one account to another, after a look at all of them.
@@ -193,7 +206,7 @@ impl Program {
         if !txn.locks {
             txn.balances().await?;
         }
-        txn.commit().await
+        txn.commit_in_public().await
     }
 
     fn random_place(&self) -> usize {

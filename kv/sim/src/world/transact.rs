@@ -26,8 +26,9 @@ use crate::txn::{self, Anomaly};
 /// Id of the first transactional client; other clients have lower ids.
 const FIRST: Place = FIRST_CLIENT + 1000;
 
-/// A client dies after one in `DEATHS` requests.
+/// A client dies after one in this many requests, and a sturdy one after one in the second.
 const DEATHS: u32 = 150;
+const STURDY_DEATHS: u32 = 10_000;
 
 /// All clients with transactions, and what they saw.
 pub(super) struct Transactions {
@@ -160,6 +161,8 @@ impl<P: Process> World<'_, P> {
         let now = self.queue.now();
         let Some(client) = self.transactions.clients.get_mut(&place) else { return };
         let life = client.life;
+        let deaths =
+            if P::has_sturdy_clients(&self.scenario.features) { STURDY_DEATHS } else { DEATHS };
         for want in client.remote.run_with(now, &mut client.sessions) {
             let (number, time) = match want {
                 Want::Sleep { number, time } => (number, time),
@@ -174,7 +177,7 @@ impl<P: Process> World<'_, P> {
                         self.transactions.programs.extend(program.map(|it| (call, it)));
                         self.queue.add(delay, Event::Request { client: place, store, call, ask });
                     }
-                    if !self.peace && self.transactions.rng.random_ratio(1, DEATHS) {
+                    if !self.peace && self.transactions.rng.random_ratio(1, deaths) {
                         self.note(place, true, || "dies".to_owned());
                         return self.begin(place, false);
                     }
