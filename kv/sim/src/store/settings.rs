@@ -197,6 +197,11 @@ pub(super) fn adapt(scenario: &mut Scenario) {
 fn make_brisk(scenario: &mut Scenario) {
     scenario.features.insert("brisk".to_owned(), 1);
     scenario.features.insert("transactions".to_owned(), 5);
+    // With their smallest values, so much data could not be copied in time, and so many clients would starve the others.
+    for limit in ["chunk_bytes", "proposals_max", "reads_max"] {
+        scenario.features.remove(limit);
+    }
+    scenario.features.entry("deadline_ticks".to_owned()).and_modify(|it| *it = (*it).max(10));
     scenario.network = Conditions { delay: (200, MILLI), slow: 0, loss: 0, ..scenario.network };
     (scenario.clients.count, scenario.clients.timeout) = (1, 500 * MILLI);
     scenario.duration = scenario.duration.max(10 * SECOND);
