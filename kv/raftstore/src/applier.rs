@@ -277,6 +277,8 @@ impl<M: StateMachine> Applier<M> {
             Task::Install { meta } if !self.may_install(&meta.state.region)? => Ok(None),
             Task::Install { meta } => {
                 self.install(meta)?;
+                // The engine now stops failing at the damage that was replaced. Otherwise the next entry could meet it.
+                self.engine.locate_damage();
                 self.machine.skipped(meta.time);
                 self.damaged.remove(&meta.state.region.id);
                 Ok(Some(Done::Installed(meta.clone())))

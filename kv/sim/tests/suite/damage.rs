@@ -290,7 +290,10 @@ fn a_damaged_block_of_lsm_is_fetched_for_every_region_in_it() {
         script.start(3);
         let sound = |script: &Cluster<'_>| script.store(3).states().unwrap().len();
         assert_eq!(sound(&script), 0, "seed {seed}");
-        script.until("both regions can be read", |script| sound(script) == 2);
+        let repaired =
+            |script: &Cluster<'_>| script.store(3).regions().unwrap().metrics().regions_repaired;
+        script.until("both regions are repaired", |script| repaired(script) == 2);
+        assert_eq!(sound(&script), 2, "seed {seed}: they can be read before the next merge");
         assert_eq!(script.peek(3, "y").as_deref(), Some("SECOND-REGION"));
         script.end();
     }
