@@ -11,7 +11,8 @@
 //! ```
 //!
 //! A step of a transaction needs no entry if it changes nothing ([`trials`]), and none at first if it takes pessimistic
-//! locks ([`deferred_locks`]). A read of several regions relies on [`recent_writes`], and may delay writes by [`pins`].
+//! locks ([`deferred_locks`]). Reads and locks of transactions share read indexes: see [`confirmed`] and [`proofs`].
+//! A read of several regions relies on [`recent_writes`], and may delay writes by [`pins`].
 //!
 //! The shards do not route. Whatever they cannot execute comes back as an [`Event`], and each job comes back once. That
 //! includes what a [`deposed`] leader cannot finish in time.
@@ -27,6 +28,7 @@ mod lock_queue;
 mod pending_holds;
 mod pending_steps;
 mod pins;
+mod proofs;
 mod reads;
 mod recent_writes;
 mod trials;
@@ -50,6 +52,7 @@ use self::commit_ts::CommitTimestamps;
 use self::deposed::Deposed;
 use self::hold_queue::{HoldQueue, Waiter};
 use self::pins::Pins;
+use self::proofs::Proofs;
 use self::reads::{Reads, listed_keys};
 use self::recent_writes::RecentWrites;
 use self::view::RoundView;
@@ -118,6 +121,7 @@ struct Core<R> {
     tags: Numbers,
     view: RoundView,
     commit_ts: CommitTimestamps,
+    proofs: Proofs,
     holds: HoldQueue<R>,
     recent: RecentWrites,
     events: Vec<Event<R>>,
@@ -133,6 +137,7 @@ impl<R> Shards<R> {
             tags: Numbers::new(life),
             view: RoundView::new(engine),
             commit_ts: CommitTimestamps::default(),
+            proofs: Proofs::default(),
             holds: HoldQueue::default(),
             events: Vec::new(),
             removals: Listener::default(),
@@ -288,6 +293,11 @@ impl<R> Shards<R> {
         self.core.commit_ts.learn(ts, during);
     }
 
+    /// Sets the latest timestamp that the scheduler is known to have issued.
+    pub(super) fn set_issued(&mut self, issued: Timestamp) {
+        self.core.proofs.set_issued(issued);
+    }
+
     /// Takes back leaderships that have got no timestamp.
     pub(super) fn wish_timestamps(&mut self, during: impl Iterator<Item = Leadership>) {
         self.core.commit_ts.want_again(during);
@@ -325,6 +335,7 @@ impl<R> Shards<R> {
         self.pins.expire(self.core.now);
         self.release_pinned();
         let core = &mut self.core;
+        core.proofs.expire(core.now.ticks);
         self.writes.tick(core);
         if !is_paused {
             self.writes.propose_old_locks(core);

@@ -27,6 +27,7 @@ mod machine;
 mod many_regions;
 mod pages;
 mod peeks;
+mod proofs;
 mod reports;
 mod room;
 mod series;

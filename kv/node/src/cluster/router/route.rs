@@ -56,6 +56,7 @@ impl<R> Router<R> {
         }
         self.unpark_won(shards.regions());
         self.admit_backlog();
+        shards.set_issued(self.issued.latest().unwrap_or_default());
         let mut pass = Pass { shards, admission };
         for _ in 0..ROUTED_MAX {
             let Some(job) = self.queue.pop_front() else { break };

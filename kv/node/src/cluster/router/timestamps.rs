@@ -55,13 +55,18 @@ impl<R> Issued<R> {
         self.reported = self.reported.max(issued);
     }
 
+    /// Returns the latest timestamp that is known to be issued; `None` if timestamps are not checked.
+    pub(super) fn latest(&self) -> Option<Timestamp> {
+        self.bound.map(|bound| bound.max(self.reported))
+    }
+
     /// Returns a client's job if its timestamps are known to be issued, and otherwise keeps it.
     pub(super) fn admit(&mut self, job: Job<R>) -> Option<Job<R>> {
-        let (Some(bound), Work::Commands { chunk, .. }) = (self.bound, &job.work) else {
+        let (Some(bound), Work::Commands { chunk, .. }) = (self.latest(), &job.work) else {
             return Some(job);
         };
         let latest = chunk.commands.iter().map(latest_timestamp).max().unwrap_or_default();
-        if latest <= bound.max(self.reported) {
+        if latest <= bound {
             return Some(job);
         }
         self.waiting.push((latest, job));

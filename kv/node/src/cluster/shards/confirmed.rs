@@ -9,8 +9,8 @@
 //! proposed those prewrites knows their keys, so the entry ends with its term, and each read through it is checked
 //! against the prewrites that are still in flight.
 //!
-//! The same would hold for smaller timestamps, but then one client that reads in the future would make the reads of all
-//! others stale.
+//! The same holds for smaller timestamps, but one client that reads in the future would then make the reads of all others
+//! stale. Only [`proofs`](super::proofs) go that far, at the leader and for timestamps that are known to be issued.
 
 use std::collections::BTreeMap;
 

@@ -18,12 +18,15 @@ use raftstore::KeySpan;
 use super::commit_ts::{CommitTimestamps, leadership};
 use super::confirmed::ConfirmedReads;
 use super::hold_queue::Waiter;
+use super::proofs::Claim;
 use super::recent_writes::RecentWrites;
 use super::{Core, Event, Regions};
 use crate::cluster::job::{Job, Reader, ReaderOf};
 use crate::raw::command::Chunk;
 use crate::raw::hold::look::{Look, Seen};
-use crate::read_task::{GappedView, Grant, LookTask, Settled, TimedView, only_snapshot};
+use crate::read_task::{
+    GappedView, Grant, LookTask, Settled, TimedView, only_snapshot, snapshot_of,
+};
 
 /// Ticks for which a follower waits for the entries up to a read index. A snapshot may take minutes to come.
 const LAG_TICKS: u64 = 3;
@@ -47,6 +50,7 @@ struct Confirming<R> {
     region: RegionId,
     /// The term in which this store led when they asked.
     term: Option<Term>,
+    claim: Option<Claim>,
     readers: Vec<Reader<R>>,
 }
 
@@ -89,7 +93,9 @@ impl<R> Reads<R> {
         readers.iter().for_each(|it| core.commit_ts.read_at(it.read_ts));
         let tag = core.tags.next();
         let term = core.regions.leading_term(region);
-        self.confirming.insert(tag, Confirming { region, term, readers });
+        let read_ts = readers.iter().map(|it| it.read_ts).max().unwrap_or_default();
+        let claim = term.and_then(|term| core.proofs.claim((region, term, epoch.version), read_ts));
+        self.confirming.insert(tag, Confirming { region, term, claim, readers });
         core.regions.read(tag, region, epoch, &keys, core.now.ticks_until(deadline));
     }
 
@@ -118,9 +124,10 @@ impl<R> Reads<R> {
 
     /// Handles readers whose read index is confirmed and applied here, at this time of the region.
     pub(super) fn confirmed(&mut self, core: &mut Core<R>, tag: u64, time: u64) {
-        let Some(Confirming { region, term, readers }) = self.confirming.remove(&tag) else {
+        let Some(Confirming { region, term, claim, readers }) = self.confirming.remove(&tag) else {
             return;
         };
+        claim.into_iter().for_each(|claim| core.proofs.prove(claim));
         // Prewrites in flight are forgotten with the leadership, and the next leader may commit them before a timestamp.
         let knows_prewrites = core.regions.leading_term(region) == term;
         for reader in readers {
@@ -181,7 +188,7 @@ impl<R> Reads<R> {
         }
     }
 
-    /// Permits a first look, and a reader whose timestamp has had a read index already; returns any other.
+    /// Permits a first look, and a reader for whose timestamp an earlier read index serves; returns any other.
     pub(super) fn permit_if_confirmed(
         &mut self,
         core: &mut Core<R>,
@@ -200,9 +207,13 @@ impl<R> Reads<R> {
         }
         let (regions, version) = (&core.regions, reader.version);
         let (applied, led) = (regions.readable_index(region), regions.leading_term(region));
+        let is_proved = |chunk: &Chunk| {
+            chunk.commands.iter().all(|it| snapshot_of(it).is_some())
+                && led.is_some_and(|it| core.proofs.covers((region, it, version), reader.read_ts))
+        };
         let is_confirmed = reader.read_ts != Timestamp::default()
             && matches!(&reader.of, ReaderOf::Commands(_, chunk)
-                if self.confirmed.permits(chunk, region, version, applied, led))
+                if is_proved(chunk) || self.confirmed.permits(chunk, region, version, applied, led))
             && regions.region(region).is_some_and(|it| it.epoch.version == version);
         if !is_confirmed || must_wait(&core.commit_ts, region, &reader) {
             return Some(reader);

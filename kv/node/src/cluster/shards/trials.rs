@@ -9,15 +9,20 @@
 //! A trial is a linearizable read, and raises `max_read_ts` like one. It needs keys that no pending step and no deferred
 //! lock touches, since the view shows neither. Proposing is always right, so that is the answer to every obstacle: a
 //! refused read index, a task that does not come back, another write of the same keys.
+//!
+//! A request for locks skips the read index if one was [proved](super::proofs) after its timestamp. A replaced leader then
+//! answers from a state that is no older than that timestamp, and the locks that it grants are lost.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use engine::NoWait;
+use mark::mark;
 use proto::txn::{PessimisticLock, Target, Write as Step};
 
 use super::commit_ts::{Leadership, leadership, read_ts};
 use super::key_index::{KeyIndex, steps};
+use super::proofs::Claim;
 use super::view::RoundView;
 use super::{Core, Event};
 use crate::cluster::job::{Now, Origin, RoutedWrite};
@@ -51,6 +56,7 @@ struct Trial<R> {
     write: Boxed<R>,
     purpose: Purpose,
     leadership: Leadership,
+    claim: Option<Claim>,
     /// Tick at which its task was handed out; `None` while it waits for the read index.
     running_since: Option<u64>,
 }
@@ -97,20 +103,29 @@ impl<R> Trials<R> {
         (may_share && may_change_nothing(view, &write.chunk)).then_some(Purpose::Answer)
     }
 
-    /// Requests the read index for a trial.
+    /// Requests the read index for a trial. Returns the tag of a trial that needs none, and can run at once.
     pub(super) fn begin(
         &mut self,
         core: &mut Core<R>,
         write: Boxed<R>,
         purpose: Purpose,
         leadership: Leadership,
-    ) {
-        let (tag, target) = (core.tags.next(), &write.target);
-        core.commit_ts.read_at(read_ts(&write.chunk));
-        let ticks = core.now.ticks_until(write.job.deadline);
-        core.regions.read(tag, target.region, target.epoch, &target.keys, ticks);
+    ) -> Option<u64> {
+        let (tag, target, ts) = (core.tags.next(), &write.target, read_ts(&write.chunk));
+        core.commit_ts.read_at(ts);
+        let is_proved = purpose == Purpose::Lock
+            && target.epoch.version == leadership.2
+            && core.proofs.covers(leadership, ts);
+        if is_proved {
+            mark!("a request for locks relies on an earlier read index");
+        } else {
+            let ticks = core.now.ticks_until(write.job.deadline);
+            core.regions.read(tag, target.region, target.epoch, &target.keys, ticks);
+        }
+        let claim = core.proofs.claim(leadership, ts).filter(|_| !is_proved);
         steps(&write.chunk).for_each(|step| self.keys.insert(tag, &step.target()));
-        self.waiting.insert(tag, Trial { write, purpose, leadership, running_since: None });
+        self.waiting.insert(tag, Trial { write, purpose, leadership, claim, running_since: None });
+        is_proved.then_some(tag)
     }
 
     /// Returns the commands of a trial.
@@ -121,6 +136,7 @@ impl<R> Trials<R> {
     /// Runs a trial whose read index is confirmed and applied. Returns `None` if it goes on as a task.
     pub(super) fn run(&mut self, core: &mut Core<R>, tag: u64) -> Option<Ended<R>> {
         let trial = self.waiting.get_mut(&tag)?;
+        trial.claim.into_iter().for_each(|claim| core.proofs.prove(claim));
         let RoutedWrite { chunk, target, .. } = &*trial.write;
         let stamped = core.commit_ts.stamped(&core.regions, chunk, target.region);
         let chunk = stamped.unwrap_or_else(|| Arc::clone(chunk));

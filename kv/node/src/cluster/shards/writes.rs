@@ -107,7 +107,10 @@ impl<R> Writes<R> {
             && let Some(purpose) = self.trial_purpose(core, &write)
             && let Some(leadership) = leadership(&core.regions, write.target.region)
         {
-            return self.trials.begin(core, write, purpose, leadership);
+            if let Some(tag) = self.trials.begin(core, write, purpose, leadership) {
+                self.confirmed(core, tag);
+            }
+            return;
         }
         self.propose_in_order(core, write);
     }
