@@ -112,8 +112,8 @@ struct Change {
     is_locked: bool,
     /// Whether that lock survives a change of the leader.
     is_durable: bool,
-    /// Whether the prewrite relies on that lock. If not, it checks that the key is unchanged since the start.
-    needs_lock: bool,
+    /// Whether that lock may be on a version that is newer than the start.
+    is_newer: bool,
     /// Whether its first write was an insert, so that it must be absent from the store.
     must_be_new: bool,
 }
@@ -309,7 +309,7 @@ impl Transaction {
             op: Op::Lock,
             is_locked: false,
             is_durable: false,
-            needs_lock: false,
+            is_newer: false,
             must_be_new: false,
         };
         self.writes.entry(key).or_insert(unchanged)
@@ -361,11 +361,17 @@ impl Drop for Transaction {
 
 impl Change {
     fn into_mutation(self, key: Bytes) -> Mutation {
+        let is_locked = self.needs_lock();
         let (op, assertion) = match self.op {
             Op::Put(value) if self.must_be_new => (Op::Insert(value), None),
             op => (op, self.must_be_new.then_some(Assertion::NotExists)),
         };
-        Mutation { key, op, is_locked: self.needs_lock, assertion }
+        Mutation { key, op, is_locked, assertion }
+    }
+
+    /// Whether the prewrite relies on the pessimistic lock. If not, it checks that the key is unchanged since the start.
+    fn needs_lock(&self) -> bool {
+        self.is_durable || self.is_newer
     }
 
     /// Returns the buffered value: `Some(None)` for a delete, `None` if the key is unchanged.

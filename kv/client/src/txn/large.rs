@@ -81,7 +81,7 @@ impl LargeCommit {
         let start = (start_ts, txn.begun);
         txn.keep_alive.get_or_insert_with(|| KeepAlive::start(txns, primary.clone(), start));
         for mutation in &mut mutations {
-            mutation.is_locked = txn.writes.remove(&mutation.key).is_some_and(|it| it.needs_lock);
+            mutation.is_locked = txn.writes.remove(&mutation.key).is_some_and(|it| it.needs_lock());
         }
         let mut common = Prewrite { primary, start_ts, for_update_ts, ..Prewrite::default() };
         if txn.reads.as_ref().is_some_and(|it| !it.is_empty()) {

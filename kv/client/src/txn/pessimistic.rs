@@ -98,6 +98,12 @@ impl Transaction {
         self.writes.get(key).is_some_and(|it| it.is_locked)
     }
 
+    /// Whether it remembers a pessimistic lock on a key that may have changed between its start and that lock.
+    #[must_use]
+    pub fn has_locked_newer(&self, key: &Bytes) -> bool {
+        self.writes.get(key).is_some_and(|it| it.is_newer)
+    }
+
     /// Limits how long locking and committing wait for the locks of others. The default is ten seconds.
     pub fn limit_lock_wait(&mut self, limit: Duration) {
         self.lock_wait = limit;
@@ -201,11 +207,11 @@ impl Transaction {
                 Some(KeepAlive::start(txns, primary.clone(), (self.start_ts(), self.begun)));
             self.primary = Some(primary);
         }
-        let needs_lock = granted.is_durable || granted.since > self.start_ts();
+        let is_newer = granted.since > self.start_ts();
         for key in keys {
             let change = self.change(key.clone());
-            (change.is_locked, change.is_durable, change.needs_lock) =
-                (true, granted.is_durable, needs_lock);
+            (change.is_locked, change.is_durable) = (true, granted.is_durable);
+            change.is_newer |= is_newer;
         }
         Ok(granted)
     }

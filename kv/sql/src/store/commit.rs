@@ -1,6 +1,6 @@
 //! The end of a transaction: [`Commit`]. A small one is handed to the client whole, and a large one in batches.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
@@ -35,12 +35,22 @@ pub(super) struct Commit {
     pub(super) writes: Buffer,
     /// Locked keys that `inner` does not remember.
     pub(super) locks: Buffer,
-    /// Whether index entries have to be locked before they are written.
-    pub(super) locks_entries: bool,
+    pub(super) entry_locks: EntryLocks,
     /// The definitions under which it has written.
     pub(super) tables: Vec<Arc<Table>>,
     pub(super) lock_wait: Duration,
     pub(super) interrupt: Interrupt,
+}
+
+/// The index entries that are locked before they are written. The locks of their rows protect them, but an unlocked one
+/// would conflict with any commit since the start, even one that the transaction has seen.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum EntryLocks {
+    None,
+    /// Those of the tables in which it has written a row that is newer than its start.
+    OfNewerRows,
+    /// An index may have been backfilled since its start.
+    All,
 }
 
 /// The keys of a large transaction: first the written ones, and then those that are only locked.
@@ -76,7 +86,7 @@ impl Commit {
     /// left to take goes on in the background.
     pub(super) fn start(mut self, store: &Store) -> Outcome {
         let (sender, outcome) = oneshot::channel();
-        match (self.is_small() && !self.locks_entries).then(|| self.lease(store)) {
+        match (self.is_small() && self.entry_locks == EntryLocks::None).then(|| self.lease(store)) {
             Some(Ok((lease, committing))) => {
                 self.inner.limit_lock_wait(self.lock_wait);
                 let commit = async move {
@@ -114,12 +124,16 @@ impl Commit {
     }
 
     fn run_small(self, store: &Store, lease: Option<Lease>) -> Result<()> {
-        let Commit { mut inner, mut writes, locks_entries, interrupt, .. } = self;
+        let Commit { mut inner, mut writes, entry_locks, interrupt, .. } = self;
         let mut writes = writes.page(&mut all_keys(), false, usize::MAX)?;
         writes.retain(|_, it| it.is_dirty);
-        if locks_entries {
+        if entry_locks != EntryLocks::None {
+            let newer = writes.keys().filter(|it| inner.has_locked_newer(it));
+            let tables: BTreeSet<_> = newer.map(|it| key::table_of(it)).collect();
+            let needs_lock =
+                |it: &&Bytes| entry_locks == EntryLocks::All || tables.contains(&key::table_of(it));
             let (keys, start_ts): (Vec<Bytes>, _) =
-                (writes.keys().cloned().collect(), inner.start_ts());
+                (writes.keys().filter(needs_lock).cloned().collect(), inner.start_ts());
             interrupt.block_on(&store.runtime, inner.lock_keys(&keys, start_ts))??;
         }
         let mut inner = with_writes(inner, writes);
@@ -129,13 +143,14 @@ impl Commit {
     }
 
     fn run_large(self, store: &Store, lease: Option<Lease>) -> Result<()> {
-        let Commit { inner, writes, locks, locks_entries, interrupt, .. } = self;
+        let Commit { inner, writes, locks, entry_locks, interrupt, .. } = self;
         let start_ts = inner.start_ts();
         let (mut commit, mut batches) = (inner.into_large_commit(), Batches::new(writes, locks));
         commit.pipeline(BATCHES_AHEAD);
         let mut prewrite = || -> Result<()> {
             while let Some(batch) = batches.next()? {
-                if locks_entries {
+                // It does not remember which of its rows are newer.
+                if entry_locks != EntryLocks::None {
                     let keys = batch.iter().map(|it| it.key.clone());
                     let entries: Vec<Bytes> = keys.filter(|it| !key::is_row_key(it)).collect();
                     interrupt.block_on(

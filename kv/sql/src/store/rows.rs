@@ -159,6 +159,10 @@ impl Txn {
             encoded if encoded.len() > ROW_BYTES_MAX => {
                 bail!(RowTooLarge, "Row size too large; the maximum is {ROW_BYTES_MAX} bytes")
             }
+            // Nobody else knows a handle that was just generated, so it needs no lock.
+            encoded if old.is_none() && table.primary_key.is_empty() => {
+                self.set_unlocked(new.key.clone(), Some(encoded))
+            }
             encoded => self.set(new.key.clone(), Some(encoded)),
         }
     }
@@ -166,11 +170,7 @@ impl Txn {
     fn write_entry(&mut self, index: &Index, key: Bytes, value: Option<Bytes>) -> Result<()> {
         let key = checked(key)?;
         // Other entries contain their handle, so the lock of the row protects them.
-        if index.is_unique {
-            self.set(key, value)
-        } else {
-            self.buffer.insert(key, Entry { value, is_dirty: true })
-        }
+        if index.is_unique { self.set(key, value) } else { self.set_unlocked(key, value) }
     }
 }
 

@@ -30,7 +30,7 @@ use futures_util::future::try_join_all;
 use proto::txn::ReadPoint;
 
 use super::buffer::{Buffer, ENTRY_BYTES, Entry};
-use super::commit::{Commit, Outcome, all_keys};
+use super::commit::{Commit, EntryLocks, Outcome, all_keys};
 use super::guard::Stripe;
 use super::schema::schema_changed;
 use super::turns::Held;
@@ -325,15 +325,17 @@ impl Txn {
     /// Takes all that a commit or a rollback needs, once.
     fn end(&mut self) -> Option<Commit> {
         let inner = self.inner.take()?;
-        // Index entries are protected by the locks of their rows, but must not conflict with commits that this transaction
-        // has seen: those of a newer row, or of a backfill.
         let is_settled =
             |state| matches!(state, IndexState::Public(since) if since <= inner.start_ts());
         let is_backfilled =
             self.tables.values().flat_map(|it| &it.indexes).any(|it| !is_settled(it.state));
+        let entry_locks = match self.options.is_optimistic {
+            false if is_backfilled => EntryLocks::All,
+            false if inner.has_left_snapshot() => EntryLocks::OfNewerRows,
+            _ => EntryLocks::None,
+        };
         Some(Commit {
-            locks_entries: !self.options.is_optimistic
-                && (inner.has_left_snapshot() || is_backfilled),
+            entry_locks,
             inner,
             writes: self.buffer.take(),
             locks: self.further_locks.take(),
@@ -421,8 +423,13 @@ impl Txn {
 
     /// Locks and writes a key; `None` deletes it.
     pub(crate) fn set(&mut self, key: Bytes, value: Option<Bytes>) -> Result<()> {
-        self.buffer.insert(key.clone(), Entry { value, is_dirty: true })?;
+        self.set_unlocked(key.clone(), value)?;
         if self.options.is_optimistic { self.claim(&key) } else { self.lock(key) }
+    }
+
+    /// Writes a key without a lock. The commit fails if another transaction has written it since the start.
+    pub(super) fn set_unlocked(&mut self, key: Bytes, value: Option<Bytes>) -> Result<()> {
+        self.buffer.insert(key, Entry { value, is_dirty: true })
     }
 
     /// Whether a scan of a range has to be merged with the transaction's own writes.

@@ -27,7 +27,8 @@ fn common_statements_take_the_short_way() {
     }));
     execute(
         &mut session,
-        "CREATE TABLE t (id INT PRIMARY KEY, k INT, KEY (k)); INSERT INTO t VALUES (1, 1), (2, 2)",
+        "CREATE TABLE t (id INT PRIMARY KEY, k INT, KEY (k)); INSERT INTO t VALUES (1, 1), (2, 2); \
+         CREATE TABLE log (k INT, KEY (k)); INSERT INTO log VALUES (0)",
     )
     .unwrap();
     for (script, expected) in [
@@ -49,11 +50,39 @@ fn common_statements_take_the_short_way() {
             "timestamp read read",
         ),
         ("BEGIN; SELECT 1; COMMIT", ""),
+        ("BEGIN; INSERT INTO log VALUES (1), (2); COMMIT", "timestamp timestamp prewrite"),
     ] {
         sent.lock().clear();
         execute(&mut session, script).unwrap();
         assert_eq!(sent.lock().join(" "), expected, "{script}");
     }
+}
+
+#[test]
+fn a_commit_locks_only_the_index_entries_of_tables_with_newer_rows() {
+    let (stores, locked) = (Stores::new(100), Arc::new(Mutex::new(0)));
+    let count = locked.clone();
+    let mut session = connect(&stores.server(Options::default(), move |event| {
+        if let Event::Send(Request::TxnWrite(Write::PessimisticLock(it))) = event {
+            *count.lock() += if it.takes_newest { 0 } else { it.keys.len() };
+        }
+        true
+    }));
+    let mut other = connect(&stores.server(Options::default(), |_| true));
+    for table in ["busy", "quiet"] {
+        let create = format!("CREATE TABLE {table} (id INT PRIMARY KEY, k INT, v INT, KEY (k))");
+        execute(&mut session, &format!("{create}; INSERT INTO {table} VALUES (1, 1, 1)")).unwrap();
+    }
+    for (column, entries) in [("v", 0), ("k", 2)] {
+        let update = format!("UPDATE busy SET {column} = {column} + 1 WHERE id = 1");
+        execute(&mut session, "BEGIN; UPDATE quiet SET k = k + 1 WHERE id = 1").unwrap();
+        execute(&mut other, &update).unwrap();
+        execute(&mut session, &update).unwrap();
+        *locked.lock() = 0;
+        execute(&mut session, "COMMIT").unwrap();
+        assert_eq!(*locked.lock(), entries, "{update}");
+    }
+    assert_eq!(run(&mut session, "SELECT k, v FROM busy WHERE k > 0"), "3 | 3");
 }
 
 #[test]
