@@ -11,7 +11,6 @@ use crate::error::Result;
 pub(crate) fn run(editor: &Editor<'_>) -> Result<()> {
     for table in editor.store.current_catalog()?.tables.values().filter(|it| it.is_changing()) {
         if let Some(_ownership) = editor.try_own(table.id)? {
-            log::warn!("clearing an unfinished schema change"; "table" => table.name.to_string());
             take_over(editor, table.id)?;
         }
     }
@@ -21,9 +20,8 @@ pub(crate) fn run(editor: &Editor<'_>) -> Result<()> {
 /// Settles what an earlier owner has left of a change, once all servers know its last step.
 pub(super) fn take_over(editor: &Editor<'_>, id: u64) -> Result<Option<Arc<Table>>> {
     let table = editor.store.current_catalog()?.tables.values().find(|it| it.id == id).cloned();
-    if !table.as_ref().is_some_and(|it| it.is_changing()) {
-        return Ok(table);
-    }
+    let Some(changing) = table.as_ref().filter(|it| it.is_changing()) else { return Ok(table) };
+    log::warn!("clearing an unfinished schema change"; "table" => changing.name.to_string());
     editor.store.outlast_leases(None)?;
     settle(editor, id)
 }
