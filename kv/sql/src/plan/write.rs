@@ -1,6 +1,9 @@
 //! Plans of whole statements.
 
+use std::sync::Arc;
+
 use super::{Expr, Operator, Plan, Query, Slot, TableRef};
+use crate::catalog::Table;
 
 /// A statement that reads or writes rows.
 #[derive(Debug)]
@@ -26,16 +29,17 @@ pub(crate) struct Selection {
 }
 
 impl Statement {
-    /// Whether it is a query that reads nothing but one row by its primary key.
-    pub(crate) fn is_single_get(&self) -> bool {
-        let Statement::Query(query) = self else { return false };
+    /// Returns the table of a query that reads nothing but one row by its primary key.
+    pub(crate) fn single_get(&self) -> Option<&Arc<Table>> {
+        let Statement::Query(query) = self else { return None };
         let mut plan = &query.plan;
         while let Plan::Unary(input, operator) = plan
             && !matches!(operator, Operator::Hash(_))
         {
             plan = input;
         }
-        matches!(plan, Plan::Scan(scan) if scan.index.is_none() && scan.is_one_row())
+        let Plan::Scan(scan) = plan else { return None };
+        (scan.index.is_none() && scan.is_one_row()).then_some(&scan.source.table)
     }
 }
 

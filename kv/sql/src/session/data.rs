@@ -5,6 +5,7 @@ use std::sync::Arc;
 use super::plans::{Planned, Snapshot};
 use super::transaction::Access;
 use super::{Session, maintenance};
+use crate::catalog::Table;
 use crate::datum::{Collation, PACKET_BYTES_MAX, Value};
 use crate::error::{Error, Kind, Result, bail, public};
 use crate::executor::{Changes, Collected, Executor, Resources};
@@ -180,10 +181,11 @@ impl Session {
         }
     }
 
-    /// Runs a query outside of a transaction without a timestamp, if it reads only one key. Its newest version is as good
-    /// as a snapshot.
+    /// Runs a query without a timestamp, if it reads only one key and would take a snapshot of its own. The newest version
+    /// is as good.
     fn get_latest(&mut self, data: &Data, request: Request<'_>) -> Result<Option<Outcome>> {
-        if self.txn.is_some() || !self.variables.is_on("autocommit") || request.id.is_none() {
+        self.begin_implicitly();
+        if request.id.is_none() || self.txn.as_ref().is_some_and(|it| !it.reads_newest()) {
             return Ok(None);
         }
         let Some((catalog, checked)) = self.instance.store.recent_catalog()? else {
@@ -192,7 +194,10 @@ impl Session {
         // The ordinary way reports errors, since the catalog may lack a new table.
         let planned =
             self.plan_with(&catalog, (data, request.id), request.parameters, Snapshot::at(checked));
-        let Some(planned) = planned.ok().filter(|it| it.is_single_get) else { return Ok(None) };
+        let is_shared =
+            |table: &Arc<Table>| self.txn.as_ref().is_none_or(|it| !it.may_have_written(table));
+        let planned = planned.ok().filter(|it| it.single_get.as_ref().is_some_and(is_shared));
+        let Some(planned) = planned else { return Ok(None) };
         let options = self.take_options(false);
         let outcome = self.run(
             &planned,

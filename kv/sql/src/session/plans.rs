@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use client::Timestamp;
 
 use super::Session;
-use crate::catalog::{AllStatistics, Catalog, References};
+use crate::catalog::{AllStatistics, Catalog, References, Table};
 use crate::datum::{Collation, Value, Zone};
 use crate::error::Result;
 use crate::mode::SqlMode;
@@ -32,8 +32,8 @@ pub(super) struct Planned {
     pub(super) read_slots: Vec<bool>,
     pub(super) outputs: Vec<Slot>,
     pub(super) columns: Vec<ResultColumn>,
-    /// Whether it reads one key, and so needs no snapshot.
-    pub(super) is_single_get: bool,
+    /// Its table, if it reads one key, and so needs no snapshot.
+    pub(super) single_get: Option<Arc<Table>>,
     /// Of a write: the foreign keys of its catalog.
     pub(super) references: Option<Arc<References>>,
     /// The time of its statement, if it serves only one and may contain that time.
@@ -244,7 +244,7 @@ fn plan(environment: Environment<'_>, data: &Data) -> Result<(Planned, usize)> {
         Statement::Insert(_) => (statement.read_slots(slots), Vec::new(), Default::default()),
         _ => Default::default(),
     };
-    let is_single_get = planner.tables == 1 && statement.is_single_get();
+    let single_get = statement.single_get().filter(|_| planner.tables == 1).cloned();
     let references = (planner.locks_exclusively || !matches!(statement, Statement::Query(_)))
         .then(|| environment.catalog.references().clone());
     let now = environment.dependencies.is_transient().then_some(environment.now);
@@ -255,7 +255,7 @@ fn plan(environment: Environment<'_>, data: &Data) -> Result<(Planned, usize)> {
         read_slots,
         outputs,
         columns,
-        is_single_get,
+        single_get,
         references,
         now,
         conversions,

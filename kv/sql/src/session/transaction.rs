@@ -185,7 +185,7 @@ impl Session {
         result
     }
 
-    fn begin_implicitly(&mut self) {
+    pub(super) fn begin_implicitly(&mut self) {
         if self.txn.is_none() && !self.variables.is_on("autocommit") {
             let options = self.begin(None, None);
             self.txn = Some(Txn::deferred(&self.instance.store, options));

@@ -452,6 +452,17 @@ impl Txn {
         !self.options.is_optimistic && !self.is_serializable()
     }
 
+    /// Whether each plain read sees the newest commits.
+    pub(crate) fn reads_newest(&self) -> bool {
+        self.options.isolation == Isolation::ReadCommitted && self.follows_commits()
+    }
+
+    /// Whether it may have its own version of a row of a table.
+    pub(crate) fn may_have_written(&self, table: &Table) -> bool {
+        table.is_temporary()
+            || self.tables.values().any(|it| it.id == table.id || it.name == table.name)
+    }
+
     /// Whether a read also needs the snapshot's version of an index entry that the transaction has written. That may be
     /// the entry of another row, which has lost its unique value since. Scans check entries against their rows.
     pub(super) fn reads_beneath(&self, key: &[u8]) -> bool {

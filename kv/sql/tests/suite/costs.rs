@@ -51,11 +51,36 @@ fn common_statements_take_the_short_way() {
         ),
         ("BEGIN; SELECT 1; COMMIT", ""),
         ("BEGIN; INSERT INTO log VALUES (1), (2); COMMIT", "timestamp timestamp prewrite"),
+        (
+            "SET TRANSACTION ISOLATION LEVEL READ COMMITTED; BEGIN; SELECT k FROM t WHERE id = 1; \
+             INSERT INTO log VALUES (3); SELECT k FROM t WHERE id = 2; COMMIT",
+            "read timestamp read timestamp prewrite",
+        ),
     ] {
         sent.lock().clear();
         execute(&mut session, script).unwrap();
         assert_eq!(sent.lock().join(" "), expected, "{script}");
     }
+}
+
+#[test]
+fn a_point_select_under_read_committed_sees_the_own_writes_and_the_newest_commits() {
+    let stores = Stores::new(100);
+    let (mut session, mut other) = (stores.connect(), stores.connect());
+    let script = "CREATE TABLE t (id INT PRIMARY KEY, k INT); INSERT INTO t VALUES (1, 1); \
+        CREATE TEMPORARY TABLE own (id INT PRIMARY KEY, k INT); \
+        SET transaction_isolation = 'READ-COMMITTED', autocommit = 0";
+    execute(&mut session, script).unwrap();
+    let select = "SELECT k FROM t WHERE id = 1";
+    assert_eq!(run(&mut session, select), "1");
+    execute(&mut other, "UPDATE t SET k = 2").unwrap();
+    assert_eq!(run(&mut session, select), "2");
+    assert_eq!(run(&mut session, &format!("UPDATE t SET k = 3; {select}")), "3");
+    assert_eq!(
+        run(&mut session, "INSERT INTO own VALUES (1, 4); SELECT k FROM own WHERE id = 1"),
+        "4"
+    );
+    assert_eq!(run(&mut session, &format!("ROLLBACK; {select}")), "2");
 }
 
 #[test]
