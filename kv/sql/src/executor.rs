@@ -29,6 +29,7 @@ mod insert;
 mod leap;
 mod operator;
 mod program;
+mod rehearsal;
 mod runtime_filter;
 mod scan;
 mod set;
@@ -118,8 +119,9 @@ pub(crate) struct Executor<'a> {
     too_large: HashMap<*const Plan, Option<bool>>,
     /// The cost of the index lookups of each hash operator and subquery that has no table yet.
     lookups: HashMap<*const Plan, hash::Spent>,
-    /// The pairs that were fetched for lookups, by the address of their scan.
-    ahead: HashMap<*const Scan, fetched::Ahead>,
+    /// The pairs that were fetched for lookups, by the address of their scan and whether a [`rehearsal`] gave the keys.
+    ahead: HashMap<(*const Scan, bool), fetched::Ahead>,
+    is_rehearsing: bool,
     /// The [runtime filters](runtime_filter) of joins, by the address of their scan; `None` after the join's first run.
     join_filters: HashMap<*const Scan, Option<Expr>>,
     /// The generators of the calls of `RAND` with a constant seed, by the number of the call.
@@ -175,6 +177,7 @@ impl<'a> Executor<'a> {
             too_large: HashMap::new(),
             lookups: HashMap::new(),
             ahead: HashMap::new(),
+            is_rehearsing: false,
             join_filters: HashMap::new(),
             sequences: HashMap::new(),
             steps: 0,

@@ -3,6 +3,7 @@
 //! A join runs its inner side for each outer row, and so does a correlated subquery. One at a time, each lookup would wait
 //! for a round trip. So the operator collects a batch of outer rows, fetches what their lookups are going to read, and
 //! then passes the rows on as it would have. The scans find their pairs [fetched](super::fetched), or else ask the stores.
+//! If the inner side is a join itself, a [rehearsal](super::rehearsal) finds the keys of its later tables.
 //!
 //! The result is the same, since nothing shows that the input has run ahead: it has no effects, and its warnings and
 //! errors wait in the batch for their turn.
@@ -11,6 +12,7 @@ use std::ptr;
 
 use super::fetched::{Ahead, PAIRS_MAX, is_full};
 use super::memory::Reservation;
+use super::rehearsal::Rehearsed;
 use super::runtime_filter::{self, Filterable};
 use super::{Consumer, Executor};
 use crate::codec::range::KeyRange;
@@ -107,22 +109,27 @@ impl<'a> Executor<'a> {
                 self.pass_on(&mut batch, consume).and_then(|it| if it { ended } else { Ok(false) })
             }
         };
-        for lookup in lookups.iter().filter(|it| self.has_fetched(it.scan)).collect::<Vec<_>>() {
-            self.ahead.remove(&ptr::from_ref(lookup.scan));
-        }
+        lookups.iter().for_each(|it| self.drop_fetched(it));
         wants_more
     }
 
-    fn is_worth_holding(&self, lookups: &[Lookup<'_>], filterable: Option<Filterable<'_>>) -> bool {
-        filterable.is_some() || lookups.iter().any(|it| self.is_worth_fetching(*it))
+    fn drop_fetched(&mut self, lookup: &Lookup<'_>) {
+        if self.fetched_by(lookup.scan, lookup.left.is_some()).is_some() {
+            self.ahead.remove(&key_of(lookup));
+        }
     }
 
-    fn is_worth_fetching(&self, Lookup { scan, hashed, subquery }: Lookup<'_>) -> bool {
-        !matches!(self.ahead.get(&ptr::from_ref(scan)), Some(Ahead::Wide))
-            && hashed
-                .into_iter()
-                .chain(subquery)
-                .all(|input| !self.tables.contains_key(&ptr::from_ref(input)))
+    fn is_worth_holding(&self, lookups: &[Lookup<'_>], filterable: Option<Filterable<'_>>) -> bool {
+        !self.is_rehearsing
+            && (filterable.is_some() || lookups.iter().any(|it| self.is_worth_fetching(it)))
+    }
+
+    fn is_worth_fetching(&self, lookup: &Lookup<'_>) -> bool {
+        let is_fetched_outside =
+            lookup.left.is_none() && self.fetched_by(lookup.scan, true).is_some();
+        let mut replacements = lookup.hashed.into_iter().chain(lookup.subquery);
+        !(is_fetched_outside || matches!(self.ahead.get(&key_of(lookup)), Some(Ahead::Wide)))
+            && replacements.all(|input| !self.tables.contains_key(&ptr::from_ref(input)))
     }
 
     /// Adds the row in the slots to a batch, and passes that on if it is full.
@@ -178,22 +185,31 @@ impl<'a> Executor<'a> {
         rows: &[(Vec<Value>, Vec<Error>)],
     ) -> Result<bool> {
         for lookup in batch.lookups {
-            if rows.len() > 1 && self.is_worth_fetching(*lookup) {
-                self.ahead.remove(&ptr::from_ref(lookup.scan));
-                let ranges = self.ranges_for(lookup.scan, &batch.slots, rows);
-                let before = self.txn()?.requests;
-                let Some(ahead) = self.fetch(lookup.scan, ranges, rows.len())? else {
-                    return Ok(false);
-                };
-                let requests = (self.txn()?.requests - before) as usize;
-                if let (Some(input), Ahead::Fetched(fetched)) =
-                    (lookup.hashed.or(lookup.subquery), &ahead)
-                {
-                    let (pairs, keys) = fetched.counts();
-                    self.count_fetched(input, pairs, keys, requests);
-                }
-                self.ahead.insert(lookup.scan, ahead);
+            self.drop_fetched(lookup);
+            if rows.len() <= 1 || !self.is_worth_fetching(lookup) {
+                continue;
             }
+            let found = match lookup.left {
+                Some(left) => self.rehearse((left, lookup.scan), &batch.slots, rows)?,
+                None => {
+                    Rehearsed::Ranges(self.ranges_for(lookup.scan, &batch.slots, rows), rows.len())
+                }
+            };
+            let before = self.txn()?.requests;
+            let ahead = match found {
+                Rehearsed::Ranges(ranges, count) => self.fetch(lookup.scan, ranges, count)?,
+                Rehearsed::Useless => Some(Ahead::Wide),
+                Rehearsed::Incomplete => continue,
+            };
+            let Some(ahead) = ahead else { return Ok(false) };
+            let requests = (self.txn()?.requests - before) as usize;
+            if let (Some(input), Ahead::Fetched(fetched)) =
+                (lookup.hashed.or(lookup.subquery), &ahead)
+            {
+                let (pairs, keys) = fetched.counts();
+                self.count_fetched(input, pairs, keys, requests);
+            }
+            self.ahead.insert(key_of(lookup), ahead);
         }
         Ok(true)
     }
@@ -218,8 +234,13 @@ impl<'a> Executor<'a> {
     }
 }
 
+/// Returns the key under which the pairs of a lookup are kept.
+fn key_of(lookup: &Lookup<'_>) -> (*const Scan, bool) {
+    (lookup.scan, lookup.left.is_some())
+}
+
 /// Whether an error is due to the values of a row, and not to the state of the statement or of the cluster.
-fn is_of_row(kind: Kind) -> bool {
+pub(super) fn is_of_row(kind: Kind) -> bool {
     use Kind::{Conflict, Interrupted, LockTimeout, SchemaChanged, Timeout, Unavailable};
     ![Conflict, Interrupted, LockTimeout, SchemaChanged, Timeout, Unavailable].contains(&kind)
 }

@@ -79,7 +79,12 @@ impl Executor<'_> {
     }
 
     fn fetched(&self, scan: &Scan) -> Option<&Fetched> {
-        match self.ahead.get(&ptr::from_ref(scan))? {
+        self.fetched_by(scan, true).or_else(|| self.fetched_by(scan, false))
+    }
+
+    /// Returns the pairs of a scan that were fetched after a rehearsal, or without one.
+    pub(super) fn fetched_by(&self, scan: &Scan, is_rehearsed: bool) -> Option<&Fetched> {
+        match self.ahead.get(&(ptr::from_ref(scan), is_rehearsed))? {
             Ahead::Fetched(fetched) => Some(fetched),
             Ahead::Wide => None,
         }

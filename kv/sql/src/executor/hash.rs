@@ -39,6 +39,7 @@ impl<'a> Executor<'a> {
         let table = match (self.cached(input, &hash.outer), &hash.lookup) {
             (Some(table), _) => table,
             (None, None) => self.build_for(input, hash, Size::Any)?,
+            (None, Some(lookup)) if self.is_rehearsing => return self.run(lookup, consume),
             (None, Some(lookup)) => match self.build_if_cheaper(input, hash, lookup)? {
                 Some(table) => table,
                 None => return self.look_up(input, lookup, consume),

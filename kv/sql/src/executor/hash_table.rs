@@ -145,6 +145,7 @@ impl Executor<'_> {
         outer: &[Slot],
         size: Size,
     ) -> Result<Rc<HashTable>> {
+        self.end_rehearsal()?;
         self.tables.remove(&ptr::from_ref(plan));
         let mut table = HashTable {
             rows: HashMap::new(),

@@ -82,8 +82,8 @@ impl Executor<'_> {
         left: &Plan,
         right: &'p Plan,
     ) -> Option<Filterable<'p>> {
-        let table = Filterable::of(right)
-            .filter(|_| self.resources.pushes_down && left.expected().is_none())?;
+        let may_filter = self.resources.pushes_down && !self.is_rehearsing;
+        let table = Filterable::of(right).filter(|_| may_filter && left.expected().is_none())?;
         let is_first = self.join_filters.insert(table.scan, None).is_none();
         (is_first && table.input.may_run_ahead(self.slots.len())).then_some(table)
     }

@@ -27,6 +27,9 @@ const RANGE_BYTES: usize = 128;
 
 impl<'a> Executor<'a> {
     pub(super) fn scan(&mut self, scan: &Scan, consume: Consumer<'_, 'a>) -> Result<bool> {
+        if self.is_rehearsing && (scan.source.is_locking || !self.has_fetched(scan)) {
+            self.end_rehearsal()?;
+        }
         self.txn()?.will_read(&scan.source.table)?;
         self.note_scan(scan.source.table.id);
         let certain = scan.bounds_before_subquery();

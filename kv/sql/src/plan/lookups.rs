@@ -4,10 +4,12 @@ use std::slice;
 
 use super::{Bounds, Expr, Hash, Operator, Plan, Scan, has_subquery};
 
-/// A scan whose keys depend on the row of an enclosing operator, and on nothing that is computed after that row.
+/// A scan whose keys depend on the row of an enclosing operator, and on nothing that is computed after that row but `left`.
 #[derive(Clone, Copy)]
 pub(crate) struct Lookup<'p> {
     pub(crate) scan: &'p Scan,
+    /// The left side of the join that begins the scan for each of its rows.
+    pub(crate) left: Option<&'p Plan>,
     /// The input of the hash table that may take its place.
     pub(crate) hashed: Option<&'p Plan>,
     /// The plan of the subquery whose rows may do so.
@@ -15,13 +17,20 @@ pub(crate) struct Lookup<'p> {
 }
 
 impl Plan {
-    /// Returns the lookups with which a run of this plan begins.
+    /// Returns the lookups with which a run of this plan begins, followed by those that its joins make for their rows.
     pub(crate) fn lookups(&self) -> Vec<Lookup<'_>> {
         match self {
             Plan::Unary(input, Operator::Hash(Hash { lookup: Some(lookup), .. })) => {
                 let mut lookups = lookup.lookups();
                 lookups.iter_mut().for_each(|it| it.hashed = Some(input));
                 lookups
+            }
+            Plan::Join { left, right } if left.begins_with_lookups() => {
+                let later = right.lookups().into_iter().filter(|it| it.left.is_none());
+                left.lookups()
+                    .into_iter()
+                    .chain(later.map(|it| Lookup { left: Some(left), ..it }))
+                    .collect()
             }
             Plan::Unary(input, _) | Plan::Join { left: input, .. } => input.lookups(),
             Plan::Set { left, right, .. } => [left.lookups(), right.lookups()].concat(),
@@ -91,7 +100,7 @@ pub(crate) fn lookups_in<'p>(exprs: impl IntoIterator<Item = &'p Expr>) -> Vec<L
 
 fn lookups_among(scans: &[Scan]) -> Vec<Lookup<'_>> {
     let lookups = scans.iter().filter(|it| is_lookup(&it.bounds));
-    lookups.map(|scan| Lookup { scan, hashed: None, subquery: None }).collect()
+    lookups.map(|scan| Lookup { scan, left: None, hashed: None, subquery: None }).collect()
 }
 
 /// Whether bounds read a row, and can be computed from it without a query.

@@ -128,6 +128,20 @@ const EVERYDAY: &[(&str, &str, usize, usize)] = &[
         100,
         20_000,
     ),
+    (
+        "SELECT SUM((SELECT SUM(b.org) FROM orders o JOIN users b ON b.id = o.total WHERE user = u.id)) \
+         FROM users u WHERE id <= 200",
+        "900",
+        15,
+        1800,
+    ),
+    (
+        "SELECT COUNT(*) FROM users u WHERE id <= 200 AND NOT EXISTS (SELECT 1 FROM orders o \
+         JOIN users b ON b.id = o.total JOIN orders c ON c.user = b.id + 1 WHERE o.user = u.id AND c.total < 0)",
+        "200",
+        25,
+        5000,
+    ),
     ("SELECT SUM(total) FROM orders WHERE user IN (3, 30, 300, 900)", "15687", 2, 12),
     ("SELECT COUNT(*), MAX(id) FROM orders WHERE status = 'NEW'", "150 | 3000", 1, 150),
     ("SELECT COUNT(*) FROM orders WHERE status = 'new'", "150", 1, 1),
@@ -489,6 +503,26 @@ fn rows_that_are_read_ahead_and_not_needed_leave_no_trace() {
 }
 
 #[test]
+fn a_join_that_is_rehearsed_for_its_keys_leaves_no_trace() {
+    let mut shop = Shop::new(Options::default());
+    let query = |condition: &str, end: &str| {
+        format!(
+            "SELECT (SELECT COUNT(*) FROM orders o STRAIGHT_JOIN users b ON b.id = o.total WHERE o.id = u.id AND {condition}) \
+             FROM users u WHERE id < 50 {end}"
+        )
+    };
+    let mut run = |text: &str| run(&mut shop.session, text);
+    let warning = query("o.status + u.id", "");
+    assert_eq!(run(&format!("{warning}; SELECT @@warning_count")), "49");
+    assert_eq!(run(&query("9223372036854775805 + o.total + u.id * 0 > 0", "LIMIT 2")), "1\n1");
+    assert!(
+        run(&query("9223372036854775805 + o.total + u.id * 0 > 0", "")).starts_with("error 1690")
+    );
+    let plan = run(&format!("EXPLAIN ANALYZE {}", query("TRUE", "")));
+    assert!(plan.contains("loops=49") && !plan.contains("loops=98"), "{plan}");
+}
+
+#[test]
 fn lookups_that_do_not_fit_the_memory_are_made_one_by_one() {
     let mut shop = Shop::new(Options { query_bytes_max: 4 << 20, ..Options::default() });
     let script = "ALTER TABLE orders ADD note TEXT; UPDATE orders SET note = REPEAT('x', 2000)";
@@ -510,7 +544,7 @@ fn query(rng: &mut StdRng) -> String {
         1 => format!("({}) @", on.replace('=', "<=>")),
         _ => on,
     };
-    match rng.random_range(0..17) {
+    match rng.random_range(0..19) {
         0 => format!("SELECT id, {exact} FROM $ x WHERE {name} {symbol} {value} ORDER BY id"),
         1 => format!("SELECT {exact} FROM $ x ORDER BY {exact} {direction} LIMIT {limit}, 40"),
         2 => {
@@ -551,6 +585,14 @@ fn query(rng: &mut StdRng) -> String {
             "SELECT id FROM $ y WHERE EXISTS (SELECT 1 FROM $ x WHERE {on} AND {filter} AND x.id < {limit}) @ ORDER BY id"
         ),
         15 => format!("SELECT COUNT(*) FROM $ x LEFT JOIN $ y ON {on} AND y.id = x.{other}"),
+        16 => format!(
+            "SELECT id, (SELECT CONCAT(COUNT(*), '/', COUNT(z.id), '/', SUM(w.id)) FROM $ y LEFT JOIN $ z ON z.id = y.i \
+             JOIN $ w ON w.{exact} = y.id + 1 WHERE {on}) FROM $ x ORDER BY id"
+        ),
+        17 => format!(
+            "SELECT x.id, y.id, z.id FROM $ x LEFT JOIN ($ y JOIN $ z ON z.{exact} = y.id - {limit}) ON {on} \
+             WHERE {filter} ORDER BY 1, 2, 3 LIMIT 90"
+        ),
         _ => format!(
             "SELECT COUNT(DISTINCT {name}), SUM(DISTINCT {exact}) FROM (SELECT *, id + 1 AS n FROM $ #) x \
              WHERE {filter} GROUP BY i ORDER BY i"
