@@ -40,5 +40,6 @@ def python() -> pathlib.Path:
 
 
 def node_modules() -> pathlib.Path:
-    command = [program("npm", "npm"), "install", "--no-fund", "--no-audit", "--ignore-scripts"]
+    flags = ["--engine-strict", "--no-fund", "--no-audit", "--ignore-scripts"]
+    command = [program("npm", "Node.js 26"), "install", *flags]
     return installed("node", WORKLOADS / "node/package.json", [command], "a package index") / "node_modules"

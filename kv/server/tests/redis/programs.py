@@ -79,7 +79,7 @@ def launcher(script: pathlib.Path) -> tuple[list[str | pathlib.Path], dict[str, 
     if script.suffix == ".py":
         return [packages.python(), script], {"PYTHONPATH": str(script.parent), "PYTHONDONTWRITEBYTECODE": "1"}
     if script.suffix == ".cjs":
-        return [targets.program("node", "nodejs"), script], {"NODE_PATH": str(packages.node_modules())}
+        return [targets.program("node", "Node.js 26"), script], {"NODE_PATH": str(packages.node_modules())}
     return [targets.program("ruby", "ruby-sidekiq"), script], {"SIDEKIQ": targets.program("sidekiq", "ruby-sidekiq")}
 
 

@@ -59,7 +59,7 @@ def run_main(main: Callable[[], int]) -> None:
 def program(name: str, package: str) -> str:
     found = shutil.which(name)
     if not found:
-        raise Failure(f"{name} is missing: apt install {package}")
+        raise Failure(f"{name} is missing: install {package}")
     return found
 
 

@@ -14,10 +14,10 @@ REQUIREMENTS = SOURCE / "requirements.txt"
 
 
 def program(name: str, package: str) -> str:
-    """Finds a program of the system, or says which of Debian's packages has it."""
+    """Finds a program of the system, or says what to install."""
     found = shutil.which(name) or shutil.which(name, path="/usr/sbin")
     if not found:
-        raise FileNotFoundError(f"{name} is missing: apt install {package}")
+        raise FileNotFoundError(f"{name} is missing: install {package}")
     return found
 
 
@@ -76,7 +76,8 @@ def node_modules() -> pathlib.Path:
 
     def install(folder: pathlib.Path) -> None:
         shutil.copy(manifest, folder)
-        call(folder, program("npm", "npm"), "install", "--no-fund", "--no-audit", "--ignore-scripts")
+        flags = ["--engine-strict", "--no-fund", "--no-audit", "--ignore-scripts"]
+        call(folder, program("npm", "Node.js 26"), "install", *flags)
 
     return installed("node", manifest.read_text(), install) / "node_modules"
 

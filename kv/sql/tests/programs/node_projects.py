@@ -14,7 +14,7 @@ def run(trial: Trial) -> str:
 
     def step(name: str) -> None:
         env = {"PORT": str(trial.server.port), "DATABASE": database}
-        trial.run(dependencies.program("node", "nodejs"), f"{trial.name}.cjs", name, env=env)
+        trial.run(dependencies.program("node", "Node.js 26"), f"{trial.name}.cjs", name, env=env)
 
     step("migrate")
     relations.foreign_keys(trial, database)
