@@ -105,7 +105,7 @@ check: fmt-check clippy docs-check tidy test ## format, lints, docs, rules of th
 # The newest release, against which compatibility is checked.
 RELEASE := d10279d
 
-check-all: export PATH := $(CURDIR)/target/python/bin:$(PATH)
+check-all: export PATH := $(CURDIR)/target/python/bin:$(CURDIR)/target/node/bin:$(PATH)
 check-all: ## .ci/run, and the checks that take long (hours)
 	.ci/run
 	$(MAKE) --keep-going grpc-check benches-check test-lsm test-rocksdb sim sim-raft course-gate mutants designs \
@@ -145,7 +145,7 @@ fmt-check:
 	$(CARGO) fmt --check
 
 clippy:
-	$(CARGO) clippy --all-targets --test '*' --features mimalloc -- -D warnings
+	CARGO_BUILD_WARNINGS=deny $(CARGO) clippy --all-targets --test '*' --features mimalloc
 
 docs-check:
 	RUSTDOCFLAGS='-D warnings' $(CARGO) doc --no-deps --document-private-items
@@ -190,9 +190,12 @@ test-surrealdb: ## run SurrealDB with its TiKV storage against a cluster (its fi
 	$(CARGO) build --release $(MALLOC) --package tinykv-server --package tinykv-client
 	kv/server/tests/tikv/surrealdb.sh
 
-$(INTEROP_NODE)/redis:
-	@command -v npm > /dev/null || { echo 'install node and npm: apt install nodejs npm'; exit 1; }
-	npm install --no-fund --no-audit --prefix target/interop redis@6.3.1
+# Installs the packages of the rule's package.json into the folder $(1).
+NPM_INSTALL = { command -v npm > /dev/null || { echo 'install Node.js 26, with npm'; exit 1; }; } && \
+  mkdir -p $(1) && cp $< $(1) && npm install --engine-strict --no-fund --no-audit --prefix $(1) && touch $@
+
+$(INTEROP_NODE)/redis: kv/server/tests/outside/interop/package.json
+	$(call NPM_INSTALL,target/interop)
 
 # The Rust code of the gRPC API, which is checked in.
 GRPC = $(CARGO) run --manifest-path proto/codegen/Cargo.toml --target-dir target/codegen --
@@ -252,8 +255,8 @@ test-sql-interop: target/interop-sql/node_modules/mysql2 ## run mysql, mysqldump
 	NODE_PATH=target/interop-sql/node_modules $(SQL_PYTHON) kv/sql/tests/interop/clients.py $(ARGS)
 	$(SQL_PYTHON) kv/sql/tests/interop/test_restore.py
 
-target/interop-sql/node_modules/mysql2:
-	npm install --no-fund --no-audit --prefix target/interop-sql mysql2@3
+target/interop-sql/node_modules/mysql2: kv/sql/tests/interop/package.json
+	$(call NPM_INSTALL,target/interop-sql)
 
 test-sql-programs: sql-release ## run Django, WordPress, migration tools and mysqldump on it (MYSQL_BIN=folder of MySQL 8.4, ARGS='knex django')
 	BIN=target/release $(SQL_PYTHON) kv/sql/tests/programs/run.py $(ARGS)
@@ -319,10 +322,12 @@ bench-redis: ## compare with redis-server under redis-benchmark (RUNS=9 SYNCS=al
 	kv/server/bench/redis.sh
 
 FUZZ_SECONDS ?= 60
-fuzz: ## run each fuzz target for FUZZ_SECONDS (needs: rustup toolchain install nightly; cargo install --locked cargo-fuzz)
+# The address sanitizer is an unstable flag of the compiler.
+fuzz: export RUSTC_BOOTSTRAP = 1
+fuzz: ## run each fuzz target for FUZZ_SECONDS (needs: cargo install --locked cargo-fuzz)
 	@$(CARGO) fuzz --version >/dev/null 2>&1 || { echo 'cargo-fuzz is missing: cargo install --locked cargo-fuzz'; exit 1; }
-	@for folder in proto kv/wal; do for target in $$(cd $$folder && $(CARGO) +nightly fuzz list); do \
-	  (cd $$folder && mkdir -p fuzz/corpus/$$target && $(CARGO) +nightly fuzz run $$target fuzz/corpus/$$target \
+	@for folder in proto kv/wal; do for target in $$(cd $$folder && $(CARGO) fuzz list); do \
+	  (cd $$folder && mkdir -p fuzz/corpus/$$target && $(CARGO) fuzz run $$target fuzz/corpus/$$target \
 	    $$(ls -d fuzz/seeds/$$target 2>/dev/null) -- -max_total_time=$(FUZZ_SECONDS)) || exit 1; done; done
 
 bench-counts: ## messages, entries, syncs and round trips per operation, the same on every machine (ARGS='1 100 10000')

@@ -2,7 +2,7 @@
 #   docker build -f docs/ops/Dockerfile -t tinykv .
 # Clients outside the container need a password (or --protected-mode=false):
 #   docker run -p 6380:6380 -v ./password:/password:ro tinykv --requirepass-file /password
-FROM rust:1.95-slim-bookworm AS build
+FROM rust:1.100-slim-bookworm AS build
 WORKDIR /src
 COPY . .
 RUN cargo build --release --locked --features mimalloc --package tinykv-server --package tinykv-client --package tinykv-sql

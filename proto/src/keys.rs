@@ -31,8 +31,8 @@ pub fn encode_key(user_key: &[u8]) -> Bytes {
 #[inline]
 #[must_use]
 pub fn lookup_key<const N: usize>(parts: [&[u8]; N]) -> impl Deref<Target = [u8]> + use<N> {
-    let mut key = SmallVec::<[u8; 128]>::from_slice(&[RAW]);
-    parts.into_iter().for_each(|part| key.extend_from_slice(part));
+    let mut key = SmallVec::<u8, 128>::inline([RAW]);
+    parts.into_iter().for_each(|part| key.extend(part));
     key
 }
 

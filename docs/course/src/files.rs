@@ -97,7 +97,7 @@ pub(crate) fn compare(old: &Files, new: &Files, is_coloured: bool) -> Result<Str
     // 1 says that there is a difference.
     let is_compared = output.status.code().is_some_and(|code| code <= 1);
     ensure!(is_compared, "{}", String::from_utf8_lossy(&output.stderr));
-    Ok(String::from_utf8_lossy(&output.stdout).into_owned())
+    Ok(String::from_utf8_lossy_owned(output.stdout))
 }
 
 #[cfg(test)]

@@ -89,7 +89,7 @@ impl Program {
         printed.rewind()?;
         let mut text = Vec::new();
         printed.read_to_end(&mut text)?;
-        Ok(((!is_late).then_some(status?), String::from_utf8_lossy(&text).into_owned()))
+        Ok(((!is_late).then_some(status?), String::from_utf8_lossy_owned(text)))
     }
 
     /// Returns a command that runs the program where cargo would, in a process group of its own: programs

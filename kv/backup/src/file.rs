@@ -103,7 +103,7 @@ impl Writer {
         if self.block.is_empty() {
             return Ok(());
         }
-        let packed = lz4_flex::compress_prepend_size(&self.block);
+        let packed = lz4_flex::block::compress_prepend_size(&self.block);
         self.block.clear();
         let len = u32::try_from(packed.len()).expect("a value is smaller than 4 GiB");
         self.append(&[&len.to_le_bytes(), &crc(self.offset, &packed).to_le_bytes(), &packed])
@@ -173,7 +173,7 @@ impl Reader {
         }
         let sized = lz4_flex::block::uncompressed_size(&packed).ok();
         let sized = sized.filter(|(len, _)| *len <= BLOCK_BYTES_MAX);
-        let plain = sized.and_then(|(len, rest)| lz4_flex::decompress(rest, len).ok());
+        let plain = sized.and_then(|(len, rest)| lz4_flex::block::decompress(rest, len).ok());
         let plain = plain.ok_or_else(|| self.corrupt(offset, "a block cannot be decompressed"))?;
         Ok((plain, offset + 8 + u64::from(len)))
     }

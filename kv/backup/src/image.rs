@@ -29,7 +29,6 @@ impl Image<'_> {
     }
 
     /// Reads all keys. Some may have expired.
-    #[must_use]
     pub fn records(&self) -> Records<'_> {
         match &self.content {
             Content::Objects(objects) => objects.records(),

@@ -5,9 +5,8 @@
 #[must_use]
 pub fn shared_len(a: &[u8], b: &[u8]) -> usize {
     let mut len = 0;
-    for (a, b) in a.chunks_exact(8).zip(b.chunks_exact(8)) {
-        let word = |bytes: &[u8]| u64::from_le_bytes(bytes.try_into().expect("eight bytes"));
-        let differ = word(a) ^ word(b);
+    for (a, b) in a.as_chunks().0.iter().zip(b.as_chunks().0) {
+        let differ = u64::from_le_bytes(*a) ^ u64::from_le_bytes(*b);
         if differ != 0 {
             return len + differ.trailing_zeros() as usize / 8;
         }

@@ -40,7 +40,8 @@ impl Awaited {
             }
         }
         let _reset = Reset(WAITER.replace(Some(self.0)));
-        Some(work()).filter(|_| !is_abandoned())
+        let result = work();
+        (!is_abandoned()).then_some(result)
     }
 }
 

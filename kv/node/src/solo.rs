@@ -10,7 +10,6 @@ mod series;
 mod watching;
 
 use std::collections::VecDeque;
-use std::convert::Infallible;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 
@@ -232,7 +231,7 @@ impl<R> Solo<R> {
             }
             let Some((chunk, reply)) = self.queue.pop_front() else { break };
             let run = |writer: &mut Writer<'_>, command: &Command| {
-                Ok::<_, Infallible>(writer.execute(command).unwrap_or_else(Error::into_response))
+                Ok::<_, !>(writer.execute(command).unwrap_or_else(Error::into_response))
             };
             let Ok(responses) = writer.execute_chunk(&chunk, run);
             group.push((chunk, reply, responses));

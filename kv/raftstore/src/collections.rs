@@ -8,7 +8,7 @@ use smallvec::SmallVec;
 
 /// A list like `Vec` that takes no allocation for one item. With many regions, most entries have one command, and most
 /// tasks one entry.
-pub(crate) type Few<T> = SmallVec<[T; 1]>;
+pub(crate) type Few<T> = SmallVec<T, 1>;
 
 /// A map by region. Nothing may depend on its order.
 pub(crate) type ByRegion<T> = HashMap<RegionId, T, FixedState>;

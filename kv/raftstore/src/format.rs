@@ -355,7 +355,7 @@ mod tests {
     #[test]
     fn keys_of_a_region_are_apart_from_those_of_others() {
         let keys = region_keys(RegionId(7));
-        for kind in [b'a', b'r', b'i'] {
+        for kind in *b"ari" {
             assert!(keys.contains(&region_key(RegionId(7), kind)));
             assert!(!keys.contains(&region_key(RegionId(8), kind)));
             assert_eq!(

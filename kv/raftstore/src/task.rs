@@ -121,7 +121,7 @@ pub struct Applied<R> {
     /// Entries that change the region, with their results.
     pub(crate) changes: Vec<Changed>,
     pub(crate) written: Written,
-    pub(crate) key_hashes: SmallVec<[u32; 4]>,
+    pub(crate) key_hashes: SmallVec<u32, 4>,
 }
 
 /// Hashes a key of the engine, as [`Applied::key_hashes`] does.

@@ -26,7 +26,7 @@ impl Histogram {
 
     /// Counts a value several times.
     pub(crate) fn observe_many(&self, value: u64, times: u64) {
-        let bits = (u64::BITS - value.leading_zeros()) as usize;
+        let bits = value.bit_width() as usize;
         self.counts[bits.min(BUCKETS - 1)].fetch_add(times, Ordering::Relaxed);
         self.sum.fetch_add(value.wrapping_mul(times), Ordering::Relaxed);
     }

@@ -78,7 +78,7 @@ impl JobLimit {
     /// Many threads call this at once: the check and the increment must be one atomic step.
     fn enter(self: &Arc<JobLimit>) -> Result<JobPermit, PoolFull> {
         // stage 1c
-        let entered = self.jobs.fetch_update(Ordering::AcqRel, Ordering::Acquire, |jobs| {
+        let entered = self.jobs.try_update(Ordering::AcqRel, Ordering::Acquire, |jobs| {
             (jobs < self.jobs_max).then_some(jobs + 1)
         });
         entered.map(|_| JobPermit { limit: Arc::clone(self) }).map_err(|_| PoolFull)

@@ -16,7 +16,6 @@ use crate::config::{Config, ConfigError, EngineKind, LogFormat, Request};
 use crate::{Addresses, HOW_TO_REPLACE, Server, StartError};
 
 /// Runs what a command line asks for, and returns the exit status. `name` is the program.
-#[must_use]
 pub fn main(name: &'static str, request: Result<Request, ConfigError>) -> ExitCode {
     let result = match request {
         Ok(Request::Run(config)) => run(name, *config, None),

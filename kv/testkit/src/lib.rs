@@ -23,7 +23,9 @@ const PAUSE_MAX: Duration = Duration::from_millis(32);
 #[must_use]
 pub fn output_folder() -> PathBuf {
     let program = std::env::current_exe().expect("a program has a path");
-    let folder = program.ancestors().nth(3).expect("it is in target/PROFILE/deps").join("tmp");
+    let target =
+        program.ancestors().nth(6).expect("it is in target/PROFILE/build/PACKAGE/HASH/out");
+    let folder = target.join("tmp");
     std::fs::create_dir_all(&folder).expect("the build folder is writable");
     folder
 }

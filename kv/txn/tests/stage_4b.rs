@@ -1,5 +1,7 @@
 //! 4b: the two phases of a commit, and reads that respect locks
 
+use std::assert_matches;
+
 use proto::txn::{
     Assertion, CommitMode, ConflictReason, KeyError, LockKind, Mutation, Op, PessimisticLock,
     Prewrite, Read, ReadPoint, RecordKind, Response,
@@ -142,7 +144,7 @@ fn prewrite_locked() {
     let mut store = Store::new();
     store.must(prewrite(100, vec![put("key", "v")]));
     let error = store.error(prewrite(101, vec![put("other", "w"), put("key", "w")]));
-    assert!(matches!(error, KeyError::Locked(lock) if lock.start_ts == ts(100)));
+    assert_matches!(error, KeyError::Locked(lock) if lock.start_ts == ts(100));
     assert!(!store.is_locked("other"), "a failed prewrite must lock no key");
 }
 
@@ -373,7 +375,7 @@ fn many_keys_are_read_at_once_or_their_locks() {
         Response::Failed(errors) => assert_eq!(errors.len(), 2, "one error for each lock"),
         other => panic!("the read must stop at the locks of a and b, got {other:?}"),
     }
-    assert!(matches!(only_error(store.read(&read(&["c", "b"]))), KeyError::Locked(_)));
+    assert_matches!(only_error(store.read(&read(&["c", "b"]))), KeyError::Locked(_));
 }
 
 #[test]
@@ -393,7 +395,7 @@ fn keys_beyond_the_limit_fail_their_command() {
     let store = Store::new();
     let long = "k".repeat(proto::txn::keys::KEY_BYTES_MAX + 1);
     for write in [prewrite(100, vec![put(&long, "v")]).into(), rollback(100, &[&long])] {
-        assert!(matches!(store.error(write), KeyError::KeyTooLong { .. }));
+        assert_matches!(store.error(write), KeyError::KeyTooLong { .. });
     }
     store.execute(prewrite(100, vec![put(&long[1..], "v")]));
 }

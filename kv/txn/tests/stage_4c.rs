@@ -1,5 +1,7 @@
 //! 4c: scans, and what to do about transactions whose clients are gone
 
+use std::assert_matches;
+
 use proto::txn::{
     CheckTxnStatus, CommitMode, KeyError, Prewrite, Read, ReadPoint, RecordKind, Response,
     StatusAction, Timestamp, TxnStatus, Write,
@@ -348,7 +350,7 @@ fn locks_of_old_transactions_are_found() {
     assert_eq!(find("d", 2), (vec![120], None));
     // A blocked transaction first tries to resolve the locks.
     let cleanup = |now| Write::Cleanup { key: b("a"), start_ts: ts(100), current_ts: now };
-    assert!(matches!(store.error(cleanup(Timestamp::of_ms(1000))), KeyError::Locked(_)));
+    assert_matches!(store.error(cleanup(Timestamp::of_ms(1000))), KeyError::Locked(_));
     store.must(cleanup(Timestamp::of_ms(1001)));
     assert!(!store.is_locked("a"));
 }
@@ -370,7 +372,7 @@ fn a_reader_does_not_wait_for_a_transaction_that_is_alive() {
     let read = Read::Get { key: b("a"), point };
     assert_eq!(store.read(&read), Response::Value(Some(b("old"))));
     // So the transaction must be committed after the read.
-    assert!(matches!(store.error(commit(100, 150, &["p"])), KeyError::CommitTsExpired { .. }));
+    assert_matches!(store.error(commit(100, 150, &["p"])), KeyError::CommitTsExpired { .. });
     store.must(commit(100, 151, &["p", "a"]));
     assert_eq!(store.read(&read), Response::Value(Some(b("old"))));
 }
@@ -380,7 +382,7 @@ fn only_the_primary_key_decides() {
     let mut store = Store::new();
     store.must(prewrite(100, vec![put("p", "v"), put("a", "v")]));
     let error = store.error(status("a", ts(100), 1_000_000));
-    assert!(matches!(error, KeyError::PrimaryMismatch(lock) if lock.primary == b("p")));
+    assert_matches!(error, KeyError::PrimaryMismatch(lock) if lock.primary == b("p"));
 }
 
 #[test]

@@ -5,7 +5,7 @@ use std::time::Duration;
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use proto::outcome::Time;
 use proto::resp::{Command, Version, Writer};
-use smallvec::{SmallVec, smallvec};
+use smallvec::SmallVec;
 
 use crate::args::integer;
 use crate::changes::Changes;
@@ -23,14 +23,14 @@ use crate::workspace::Workspace;
 use crate::{stream, string, zset};
 
 /// The words of a call. Those of a write of one element need no allocation.
-type Words = SmallVec<[Bytes; 4]>;
+type Words = SmallVec<Bytes, 4>;
 
 /// A command of the table with a valid number of words.
 #[derive(Clone, Debug)]
 pub struct Call {
     pub(crate) spec: &'static Spec,
     pub(crate) words: Words,
-    keys: SmallVec<[Key; 1]>,
+    keys: SmallVec<Key, 1>,
     pub(crate) database: u8,
     pub(crate) version: Version,
     pub(crate) seed: u64,
@@ -94,7 +94,7 @@ impl Call {
             return None;
         }
         let mut keys = match spec.keys {
-            Keys::Fixed(1, 1, 1) => SmallVec::from_buf([layout::key(database, &words[1])]),
+            Keys::Fixed(1, 1, 1) => SmallVec::inline([layout::key(database, &words[1])]),
             keys => keys.positions(&words).map(|at| layout::key(database, &words[at])).collect(),
         };
         if let Some(key) = other_database(spec.name, &words) {
@@ -115,8 +115,8 @@ impl Call {
     /// Creates the call that exchanges the values of a name in two databases. It [needs a draft](Call::needs_draft).
     #[must_use]
     pub fn swap([database, other]: [u8; 2], seed: u64, name: &Bytes) -> Call {
-        let words = smallvec![SWAP.name.into(), name.clone(), other.to_string().into()];
-        let keys = smallvec![layout::key(database, name), layout::key(other, name)];
+        let words = Words::from([SWAP.name.into(), name.clone(), other.to_string().into()]);
+        let keys = SmallVec::from([layout::key(database, name), layout::key(other, name)]);
         let (spec, version) = (&SWAP, Version::V2);
         Call { spec, words, keys, database, version, seed, is_resumed: false, has_events: false }
     }

@@ -5,7 +5,7 @@ use smallvec::SmallVec;
 /// Maximum length that needs no allocation.
 const INLINE_BYTES: usize = 64;
 
-pub(crate) type Subkey = SmallVec<[u8; INLINE_BYTES]>;
+pub(crate) type Subkey = SmallVec<u8, INLINE_BYTES>;
 
 /// Concatenates parts. It is inlined, so that those of a fixed length are copied without a call.
 #[inline(always)]
@@ -18,5 +18,5 @@ pub(crate) fn subkey_of<const N: usize>(parts: [&[u8]; N]) -> Subkey {
         inline[len..][..part.len()].copy_from_slice(part);
         len += part.len();
     }
-    Subkey::from_buf_and_len(inline, len)
+    Subkey::inline_with_length(inline, len)
 }

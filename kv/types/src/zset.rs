@@ -83,7 +83,7 @@ pub(crate) fn zadd(space: &mut Workspace<'_>, words: &[Bytes], increments: bool)
     options.increments |= increments;
     options.check(args.0.len())?;
     let pairs = args.0.chunks(2).map(|pair| Ok((double(&pair[0])?, &pair[1])));
-    let pairs = pairs.collect::<Result<SmallVec<[_; 2]>>>()?;
+    let pairs = pairs.collect::<Result<SmallVec<_, 2>>>()?;
     let mut set = space.open_or_create(&words[1], Kind::SortedSet)?;
     let (before, mut changed, mut last) = (set.len(), 0_u64, None);
     for (given, member) in pairs {

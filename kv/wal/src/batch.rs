@@ -88,11 +88,7 @@ impl<E: WalEntry> LogBatch<E> {
 
     /// Like [`LogBatch::put`], but copies the key and the value. If they are short, that takes no allocation.
     pub fn put_slices(&mut self, group: GroupId, key: &[u8], value: &[u8]) {
-        self.push(Item::Put {
-            group,
-            key: Short::from_slice(key),
-            value: Short::from_slice(value),
-        });
+        self.push(Item::Put { group, key: Short::from(key), value: Short::from(value) });
     }
 
     /// Removes a key of a group.
@@ -226,7 +222,7 @@ impl Ops {
             for stored in &mut run.entries {
                 let bytes = &self.payload[at..at + stored.len as usize];
                 at += bytes.len();
-                let packed = long(stored).then(|| lz4_flex::compress_prepend_size(bytes));
+                let packed = long(stored).then(|| lz4_flex::block::compress_prepend_size(bytes));
                 match packed {
                     Some(packed) if packed.len() <= bytes.len() / 8 * 7 => {
                         *stored = Stored { len: packed.len() as u32, crc: 0, lz4: true };

@@ -109,7 +109,7 @@ impl Durations {
 /// The bucket of a duration.
 fn bucket(time: Duration) -> usize {
     let micros = u64::try_from(time.as_micros()).unwrap_or(u64::MAX);
-    (u64::BITS - micros.leading_zeros()).min(BUCKETS as u32 - 1) as usize
+    micros.bit_width().min(BUCKETS as u32 - 1) as usize
 }
 
 impl Counters {

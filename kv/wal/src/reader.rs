@@ -277,5 +277,5 @@ pub(crate) fn unpack(bytes: &[u8]) -> Option<Vec<u8>> {
     if len > 255 * bytes.len() {
         return None;
     }
-    lz4_flex::decompress_size_prepended(bytes).ok()
+    lz4_flex::block::decompress_size_prepended(bytes).ok()
 }

@@ -48,9 +48,9 @@ pub(crate) struct Run {
     /// The index of the first one.
     pub(crate) first: u64,
     /// The counts add up to the length of `entries`.
-    pub(crate) terms: SmallVec<[TermCount; 1]>,
+    pub(crate) terms: SmallVec<TermCount, 1>,
     /// At least one, in the order of the payload.
-    pub(crate) entries: SmallVec<[Stored; 1]>,
+    pub(crate) entries: SmallVec<Stored, 1>,
 }
 
 /// The first item of a segment.
@@ -80,7 +80,7 @@ pub(crate) struct Note {
 }
 
 /// A key or a value of a group. A hard state of raft takes no allocation.
-pub(crate) type Short = SmallVec<[u8; 24]>;
+pub(crate) type Short = SmallVec<u8, 24>;
 
 /// One operation in a block.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -259,8 +259,8 @@ impl Item {
         Some(match kind {
             PUT => Item::Put {
                 group: GroupId(reader.varint()?),
-                key: Short::from_slice(reader.bytes()?),
-                value: Short::from_slice(reader.bytes()?),
+                key: Short::from(reader.bytes()?),
+                value: Short::from(reader.bytes()?),
             },
             DELETE => {
                 Item::Delete { group: GroupId(reader.varint()?), key: reader.bytes()?.to_vec() }

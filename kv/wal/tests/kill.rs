@@ -87,7 +87,7 @@ fn child() {
         for group in 1..=WAITING {
             let wal = wal.clone();
             scope.spawn(move || {
-                for index in wal.last_index(GroupId(group)).unwrap_or(0) + 1.. {
+                for index in wal.last_index(GroupId(group)).unwrap_or(0) + 1..u64::MAX {
                     // Every fourth is made durable by the next.
                     let durable = !index.is_multiple_of(4);
                     let durability =
@@ -104,7 +104,7 @@ fn child() {
             scope.spawn(move || {
                 let (sender, done) = mpsc::channel();
                 let first = wal.last_index(GroupId(group)).unwrap_or(0) + 1;
-                for index in first.. {
+                for index in first..u64::MAX {
                     let sender = sender.clone();
                     let done_here = move |result: tinykv_wal::Result<_>| {
                         result.unwrap();

@@ -2,6 +2,7 @@
 
 #![expect(clippy::unwrap_used, reason = "helpers of tests")]
 
+use std::assert_matches;
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
@@ -93,9 +94,9 @@ fn a_fetch_is_bounded_in_bytes_but_never_empty() {
 fn what_is_not_there_is_said_to_be_missing() {
     let mut wal = open(&MemFs::new());
     append(&mut wal, 1, &entries(5..8, 1));
-    assert!(matches!(wal.fetch(GroupId(1), 4..6, 0), Err(Error::Compacted { first: 5, .. })));
-    assert!(matches!(wal.fetch(GroupId(1), 7..9, 0), Err(Error::Unavailable { last: 7, .. })));
-    assert!(matches!(wal.fetch(GroupId(2), 1..2, 0), Err(Error::Unavailable { .. })));
+    assert_matches!(wal.fetch(GroupId(1), 4..6, 0), Err(Error::Compacted { first: 5, .. }));
+    assert_matches!(wal.fetch(GroupId(1), 7..9, 0), Err(Error::Unavailable { last: 7, .. }));
+    assert_matches!(wal.fetch(GroupId(2), 1..2, 0), Err(Error::Unavailable { .. }));
     assert_eq!(wal.term(GroupId(1), 8), None);
 }
 
@@ -181,7 +182,7 @@ fn a_hole_is_refused_and_nothing_is_written() {
     let before = wal.last_lsn();
     let mut batch = LogBatch::new();
     batch.append(GroupId(1), &entries(4..5, 1)).unwrap();
-    assert!(matches!(wal.write(batch, Durability::Synced), Err(Error::Gap { .. })));
+    assert_matches!(wal.write(batch, Durability::Synced), Err(Error::Gap { .. }));
     assert_eq!(wal.last_lsn(), before);
 }
 
@@ -283,7 +284,7 @@ fn a_position_is_synced_only_if_it_is_not_durable_yet() {
     let written = wal.write(batch, Durability::Deferred).unwrap();
     assert_eq!(wal.sync_to(written).unwrap(), written);
     assert_eq!(wal.synced_lsn(), written);
-    assert!(matches!(wal.sync_to(written.next()), Err(Error::NotWritten { .. })));
+    assert_matches!(wal.sync_to(written.next()), Err(Error::NotWritten { .. }));
 
     let mut batch = LogBatch::new();
     batch.append(GroupId(1), &entries(2..3, 1)).unwrap();
@@ -337,7 +338,7 @@ fn a_failed_sync_closes_the_log() {
     batch.append(GroupId(1), &entries(2..3, 1)).unwrap();
     assert!(wal.write(batch.clone(), Durability::Synced).is_err());
     fs.heal();
-    assert!(matches!(wal.write(batch, Durability::Synced), Err(Error::Poisoned)));
+    assert_matches!(wal.write(batch, Durability::Synced), Err(Error::Poisoned));
     assert!(matches!(wal.sync(), Err(Error::Poisoned)), "a failed sync is never tried again");
 }
 
@@ -346,7 +347,7 @@ fn a_log_is_open_once() {
     let fs = MemFs::new();
     let wal = open(&fs);
     let again = Wal::<RawEntry>::open(Arc::new(fs.clone()), Path::new("log"), options());
-    assert!(matches!(again, Err(Error::Locked(_))));
+    assert_matches!(again, Err(Error::Locked(_)));
     drop(wal);
     open(&fs);
 }

@@ -19,7 +19,7 @@ pub(super) struct Span {
 pub(super) const INLINE_SPANS: usize = 8;
 
 /// The spans of a command.
-pub(super) type Spans = SmallVec<[Span; INLINE_SPANS]>;
+pub(super) type Spans = SmallVec<Span, INLINE_SPANS>;
 
 /// A command and its arguments: never empty, the name is argument 0.
 ///

@@ -119,7 +119,7 @@ impl RequestDecoder {
         {
             self.line.examined += line_bytes as u64;
             let data = buffer.split_to(bytes).freeze();
-            return Ok(Some(Command::new(data, Spans::from_buf_and_len(spans, words))));
+            return Ok(Some(Command::new(data, Spans::inline_with_length(spans, words))));
         }
         self.decode_stepwise(buffer)
     }

@@ -257,9 +257,9 @@ impl<'a> Writer<'a> {
 
     /// Appends a type byte, a number and the line's end.
     fn head(&mut self, kind: u8, number: i64) {
-        let mut digits = itoa::Buffer::new();
+        let mut digits = core::fmt::NumBuffer::new();
         self.out.put_u8(kind);
-        self.out.put_slice(digits.format(number).as_bytes());
+        self.out.put_slice(number.format_into(&mut digits).as_bytes());
         self.out.put_slice(b"\r\n");
     }
 

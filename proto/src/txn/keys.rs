@@ -59,7 +59,7 @@ pub fn encode_key_with(user_key: &[u8], suffix: &[u8]) -> Vec<u8> {
 #[must_use]
 pub fn lookup_key(user_key: &[u8]) -> impl Deref<Target = [u8]> + use<> {
     let mut key = match encoded_len(user_key) {
-        len @ ..=LOOKUP_BYTES => SmallVec::from_buf_and_len([0; LOOKUP_BYTES], len),
+        len @ ..=LOOKUP_BYTES => SmallVec::inline_with_length([0; LOOKUP_BYTES], len),
         len => SmallVec::from_vec(vec![0; len]),
     };
     write_key(user_key, &mut key);

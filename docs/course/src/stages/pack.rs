@@ -24,7 +24,7 @@ pub(super) const GIVEN: &str = "docs/course/given.pack";
 
 /// Returns the contents of [`SOLUTION`].
 pub(super) fn solution(files: &Files) -> Result<Vec<u8>> {
-    Ok(lz4_flex::compress_prepend_size(&encode(&(), files)?))
+    Ok(lz4_flex::block::compress_prepend_size(&encode(&(), files)?))
 }
 
 /// Returns the contents of [`GIVEN`].
@@ -34,7 +34,7 @@ pub(super) fn given(solved: &BTreeSet<String>, files: &Files) -> Result<Vec<u8>>
 
 /// Reads the solution of the tree at `root`.
 pub(super) fn read_solution(root: &Path) -> Result<Files> {
-    let unpack = |bytes: &[u8]| decode::<()>(&lz4_flex::decompress_size_prepended(bytes)?);
+    let unpack = |bytes: &[u8]| decode::<()>(&lz4_flex::block::decompress_size_prepended(bytes)?);
     Ok(read(&root.join(SOLUTION), unpack)?.1)
 }
 

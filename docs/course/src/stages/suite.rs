@@ -103,7 +103,7 @@ impl<'a> Place<'a> {
         command
             .args(stages.iter().flat_map(|it| ["--test".to_owned(), format!("stage_{}", it.name)]));
         let output = command.stderr(Stdio::inherit()).output().context("cannot run cargo")?;
-        let lines = String::from_utf8_lossy(&output.stdout).into_owned();
+        let lines = String::from_utf8_lossy_owned(output.stdout);
         let messages: Vec<serde_json::Value> =
             lines.lines().filter_map(|line| serde_json::from_str(line).ok()).collect();
         let complaints = messages.iter().filter_map(|it| it["message"]["rendered"].as_str());

@@ -24,7 +24,7 @@ members = ["kv/sums", "docs/course/launcher"]
 [workspace.package]
 version = "0.1.0"
 edition = "2024"
-rust-version = "1.95"
+rust-version = "1.100"
 license = "Apache-2.0"
 publish = false
 

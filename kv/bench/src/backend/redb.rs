@@ -13,7 +13,10 @@ use bytes::Bytes;
 use engine::{
     Batch, Cf, CfStats, Direction, Durability, Engine, Entries, Pairs, Range, Stats, View, Write,
 };
-use redb::{Database, ReadOnlyTable, ReadableDatabase, ReadableTableMetadata, TableDefinition};
+use redb::{
+    Database, ReadOnlyTable, ReadableDatabase, ReadableTable, ReadableTableMetadata,
+    TableDefinition,
+};
 
 use super::periodic::Periodic;
 use super::{Backend, Caveat, HALF_A_SECOND, Matters, Settings, bounds, other};
@@ -191,9 +194,9 @@ impl Snapshot {
         &self,
         cf: Cf,
         range: &Range,
-    ) -> engine::Result<redb::Range<'static, &'static [u8], &'static [u8]>> {
+    ) -> engine::Result<redb::OwnedRange<&'static [u8], &'static [u8]>> {
         let bounds = bounds(range).unwrap_or((Bound::Included(b""), Bound::Excluded(b"")));
-        self.tables[cf.index()].range::<&[u8]>(bounds).map_err(other)
+        self.tables[cf.index()].range_owned(bounds).map_err(other)
     }
 
     fn walk<T: Send + 'static>(

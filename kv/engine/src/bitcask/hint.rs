@@ -77,14 +77,14 @@ pub(super) fn write(folder: &Folder, segment: &Segment, run: &Run) -> Result<()>
 /// Writes the head that is in `bytes`, the items and the CRC.
 fn fill(file: &dyn File, mut bytes: Vec<u8>, run: &Run) -> io::Result<()> {
     let (mut offset, mut crc) = (0, 0);
-    let mut pieces = run.items.chunks_exact(PIECE_ITEMS);
-    for items in &mut pieces {
+    let (pieces, rest) = run.items.as_chunks::<PIECE_ITEMS>();
+    for items in pieces {
         run.encode_items(items, &mut bytes);
         file.write_all_at(&bytes, offset)?;
         (offset, crc) = (offset + bytes.len() as u64, crc32c::crc32c_append(crc, &bytes));
         bytes.clear();
     }
-    run.encode_items(pieces.remainder(), &mut bytes);
+    run.encode_items(rest, &mut bytes);
     run.encode_ranges(&mut bytes);
     bytes.extend_from_slice(&crc32c::crc32c_append(crc, &bytes).to_le_bytes());
     file.write_all_at(&bytes, offset)

@@ -32,13 +32,12 @@ pub(super) fn hash(key: &[u8]) -> u64 {
         (product >> 64) as u64 ^ product as u64
     };
     let mut hash = (key.len() as u64).wrapping_mul(A) ^ B;
-    let mut words = key.chunks_exact(8);
-    for word in &mut words {
-        let word = u64::from_le_bytes(word.try_into().expect("eight bytes"));
-        hash = fold(hash ^ word, A);
+    let (words, rest) = key.as_chunks();
+    for word in words {
+        hash = fold(hash ^ u64::from_le_bytes(*word), A);
     }
     let mut last = [0; 8];
-    last[..words.remainder().len()].copy_from_slice(words.remainder());
+    last[..rest.len()].copy_from_slice(rest);
     fold(hash ^ u64::from_le_bytes(last), B) ^ mix(hash)
 }
 

@@ -419,12 +419,10 @@ fn read(words: &[AtomicU64], len: usize, out: &mut Vec<u8>) {
 
 /// Writes bytes into words.
 fn fill(words: &[AtomicU64], bytes: &[u8]) {
-    let mut chunks = bytes.chunks_exact(8);
-    for (word, chunk) in words.iter().zip(&mut chunks) {
-        let value = u64::from_be_bytes(chunk.try_into().expect("eight bytes"));
-        word.store(value, Atomic::Relaxed);
+    let (chunks, rest) = bytes.as_chunks();
+    for (word, chunk) in words.iter().zip(chunks) {
+        word.store(u64::from_be_bytes(*chunk), Atomic::Relaxed);
     }
-    let rest = chunks.remainder();
     if !rest.is_empty() {
         let mut last = [0; 8];
         last[..rest.len()].copy_from_slice(rest);

@@ -56,7 +56,7 @@ impl Shared {
     fn is_admitted(&self, bytes: u64, only_removes: bool) -> bool {
         let unmeasured = &self.room.unmeasured;
         let take = |left: u64| left.checked_sub(bytes);
-        if unmeasured.fetch_update(Ordering::Relaxed, Ordering::Relaxed, take).is_ok() {
+        if unmeasured.try_update(Ordering::Relaxed, Ordering::Relaxed, take).is_ok() {
             return true;
         }
         let free = self.free_bytes();

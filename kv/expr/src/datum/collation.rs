@@ -172,7 +172,7 @@ impl Collation {
         match self.order() {
             Order::Folded => prefix.chars().map(fold).collect::<String>().into_bytes().into(),
             Order::Bytes if self.is_padded() => {
-                mark_spaces(prefix.bytes().map(|it| [it]), [b' ']).into()
+                mark_spaces(prefix.bytes().map(|it| [it]), *b" ").into()
             }
             Order::Bytes => prefix.as_bytes().into(),
             Order::Table(table, _) if self.is_padded() => {

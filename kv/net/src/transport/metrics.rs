@@ -1,7 +1,7 @@
 //! Counters of the connections between nodes: [`PeerMetrics`].
 
-use prometheus_client::metrics::counter::Counter;
-use prometheus_client::metrics::gauge::Gauge;
+use prometheus_client_25::metrics::counter::Counter;
+use prometheus_client_25::metrics::gauge::Gauge;
 
 /// Counters of all connections to and from other nodes.
 #[derive(Debug, Default)]

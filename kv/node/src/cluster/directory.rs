@@ -13,7 +13,7 @@ use proto::peer::{Peer, Region, RegionId, StoreId};
 use smallvec::SmallVec;
 
 /// The first key of a region. A search compares short ones without leaving the node of the tree.
-type Start = SmallVec<[u8; 24]>;
+type Start = SmallVec<u8, 24>;
 
 /// The known regions of a cluster.
 #[derive(Debug, Default)]
@@ -171,7 +171,7 @@ impl Directory {
         overlapping.into_iter().for_each(|id| self.forget(id));
         let leader = self.leader(region.id).and_then(|peer| region.peer(peer.id));
         self.forget(region.id);
-        self.by_start.insert(Start::from_slice(&region.start), region.id);
+        self.by_start.insert(Start::from(&region.start[..]), region.id);
         self.regions.insert(region.id, Box::new(Known { region, leader }));
         true
     }

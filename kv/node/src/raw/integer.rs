@@ -1,17 +1,19 @@
 //! Numbers as values: decimal, as redis reads and writes them.
 
+use core::fmt::NumBuffer;
+
 use bytes::Bytes;
 
 /// Parses a value: decimal digits with an optional minus, without leading zeros, a plus or spaces.
 pub(crate) fn parse(value: &[u8]) -> Option<i64> {
     let number: i64 = std::str::from_utf8(value).ok()?.parse().ok()?;
     // A number in any other than its canonical form is a text.
-    (itoa::Buffer::new().format(number).as_bytes() == value).then_some(number)
+    (number.format_into(&mut NumBuffer::new()).as_bytes() == value).then_some(number)
 }
 
 /// Formats a number as a value.
 pub(crate) fn format(number: i64) -> Bytes {
-    Bytes::copy_from_slice(itoa::Buffer::new().format(number).as_bytes())
+    Bytes::copy_from_slice(number.format_into(&mut NumBuffer::new()).as_bytes())
 }
 
 #[cfg(test)]

@@ -89,12 +89,12 @@ impl Source for Overlay<'_> {
         let (index, writes) = (self.index(), self.batch.writes());
         let own = index.alive(writes, cf, (keys.start, Some(keys.end)), direction).next();
         // Only a stored key that comes before the batch's own can be the first.
-        let mut after_own = SmallVec::<[u8; 128]>::new();
+        let mut after_own = SmallVec::<u8, 128>::new();
         let nearer = match (own, direction) {
             (None, _) => keys.clone(),
             (Some((key, _)), Direction::Forward) => keys.start..key,
             (Some((key, _)), Direction::Backward) => {
-                after_own.extend_from_slice(key);
+                after_own.extend(&key[..]);
                 after_own.push(0);
                 &after_own[..]..keys.end
             }
@@ -267,8 +267,8 @@ impl View for Overlaid {
             sizes.unwrap_or_else(|| Box::new(std::iter::empty()))
         };
         let size = |key: &Bytes, value: &Bytes| (key.clone(), value.len() as u64);
-        Some(self.merge((cf, &range, direction), below, |(key, _)| key, size))
-            .filter(|_| is_indexed)
+        let sizes = self.merge((cf, &range, direction), below, |(key, _)| key, size);
+        is_indexed.then_some(sizes)
     }
 
     /// Passes the walk on, so that the engine reads no more than the visitor needs.
@@ -335,7 +335,7 @@ impl Index {
     fn pair<'a>(&self, writes: &'a [Write], position: usize) -> (&'a Bytes, Option<&'a Bytes>) {
         match &writes[position] {
             Write::Put { cf, key, value } => {
-                (key, Some(value).filter(|_| !self.is_in_range_after(Some(position), *cf, key)))
+                (key, (!self.is_in_range_after(Some(position), *cf, key)).then_some(value))
             }
             Write::Delete { key, .. } => (key, None),
             Write::DeleteRange { .. } => unreachable!("ranges are kept apart"),

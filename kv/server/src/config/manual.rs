@@ -28,6 +28,6 @@ impl Manual {
             }
             None => return None,
         }
-        Some(String::from_utf8_lossy(&text).into_owned())
+        Some(String::from_utf8_lossy_owned(text))
     }
 }

@@ -1,6 +1,5 @@
 //! Refusal of connections beyond the limit, each in the protocol that its client speaks: [`Overflow`].
 
-use std::convert::Infallible;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
@@ -64,7 +63,7 @@ async fn converse(door: Door, socket: TcpStream, context: Arc<Context>) -> io::R
         None => socket.into(),
     };
     if door == Door::Native && socket.peek().await?.is_some_and(grpc::is_http) {
-        let service = service_fn(|request| async move { Ok::<_, Infallible>(http(&request)) });
+        let service = service_fn(|request| async move { Ok::<_, !>(http(&request)) });
         let mut server = auto::Builder::new(TokioExecutor::new());
         server.http1().keep_alive(false);
         return server

@@ -61,7 +61,7 @@ impl Intake {
     /// Reserves `more` bytes for a request that takes `bytes` with them.
     fn try_add(&self, more: usize, bytes: usize) -> bool {
         let add = |all: usize| Some(all + more).filter(|all| all + bytes <= self.bytes_max);
-        self.bytes.fetch_update(Ordering::AcqRel, Ordering::Acquire, add).is_ok()
+        self.bytes.try_update(Ordering::AcqRel, Ordering::Acquire, add).is_ok()
     }
 
     /// Releases bytes within the limit.

@@ -27,7 +27,7 @@ pub(crate) fn take<'k>(cells: &mut &'k [u8]) -> Option<&'k [u8]> {
         (&NULL, _) => 0,
         (&(INT | LARGE_INT | DOUBLE), _) => 8,
         (&BYTES, groups) => {
-            let mut groups = groups.chunks_exact(GROUP_BYTES);
+            let mut groups = groups.as_chunks::<GROUP_BYTES>().0.iter();
             GROUP_BYTES * (1 + groups.position(|it| it.last() != Some(&0xff))?)
         }
         _ => return None,

@@ -397,7 +397,7 @@ fn broken_check(old: &Table, checked: &[Vec<usize>], changes: &[Change]) -> Opti
             }
             Change::RenameColumn(from, to)
             | Change::Column { replaces: Some(from), column: Column { name: to, .. }, .. } => {
-                Some(from).filter(|_| !from.eq_ignore_ascii_case(to))
+                (!from.eq_ignore_ascii_case(to)).then_some(from)
             }
             _ => None,
         });

@@ -107,6 +107,7 @@ impl<'a> Executor<'a> {
 }
 
 fn partials_in(values: &[Value]) -> Option<Vec<Partial>> {
-    let partials = values.chunks_exact(2).map(|it| (it[0].to_int() as u64, it[1].clone()));
+    let pairs = values.as_chunks().0.iter();
+    let partials = pairs.map(|[count, value]| (count.to_int() as u64, value.clone()));
     (!values.is_empty()).then(|| partials.collect())
 }

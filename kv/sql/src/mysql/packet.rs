@@ -68,8 +68,8 @@ impl Packets<'_> {
     }
 
     pub(super) fn send(&mut self, payload: &[u8]) -> Result<()> {
-        let full = payload.chunks_exact(PAYLOAD_BYTES_MAX);
-        for part in full.clone().chain([full.remainder()]) {
+        let (full, rest) = payload.as_chunks::<PAYLOAD_BYTES_MAX>();
+        for part in full.iter().map(|it| it.as_slice()).chain([rest]) {
             self.output.extend((part.len() as u32 | u32::from(self.sequence) << 24).to_le_bytes());
             self.output.extend_from_slice(part);
             self.sequence = self.sequence.wrapping_add(1);

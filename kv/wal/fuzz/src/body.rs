@@ -78,7 +78,7 @@ pub(crate) fn recover_from(data: &[u8]) {
         let len = data.len().min(bytes.len());
         bytes[..len].copy_from_slice(&data[..len]);
     } else {
-        for edit in data.chunks_exact(3) {
+        for edit in data.as_chunks::<3>().0 {
             let at = usize::from(u16::from_le_bytes([edit[0], edit[1]])) % bytes.len();
             bytes[at] = edit[2];
         }

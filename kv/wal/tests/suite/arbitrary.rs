@@ -19,7 +19,7 @@ fn recovery_over_arbitrary_bytes() {
         rng.fill_bytes(&mut data);
         // Most edits go to the first blocks, most of these to headers and indexes.
         if data.first().is_some_and(|mode| mode % 3 > 0) {
-            for edit in data[1..].chunks_exact_mut(3) {
+            for edit in data[1..].as_chunks_mut::<3>().0 {
                 let block = 4096 + 512 * rng.random_range(0..12_u16);
                 let at = block + rng.random_range(0..140_u16);
                 edit[..2].copy_from_slice(&at.to_le_bytes());

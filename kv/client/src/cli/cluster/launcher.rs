@@ -101,9 +101,9 @@ impl Launcher {
             self.port
         );
         self.members += count;
-        let ports = ports.chunks_exact(4);
+        let ports = ports.as_chunks().0.iter();
         Ok(ports
-            .map(|it| Ports { peer: it[0], native: it[1], resp: it[2], status: it[3] })
+            .map(|&[peer, native, resp, status]| Ports { peer, native, resp, status })
             .collect())
     }
 

@@ -39,7 +39,7 @@ impl Connect for Pipes {
         Box::pin(async move {
             self.attempts.lock().unwrap().push(Instant::now());
             let refuse = |left: usize| left.checked_sub(1);
-            if self.refusals.fetch_update(Ordering::SeqCst, Ordering::SeqCst, refuse).is_ok() {
+            if self.refusals.try_update(Ordering::SeqCst, Ordering::SeqCst, refuse).is_ok() {
                 return Err(io::ErrorKind::ConnectionRefused.into());
             }
             let (near, far) = tokio::io::duplex(1 << 20);

@@ -1,7 +1,6 @@
 //! The unreadable blocks of a table: [`Holes`].
 
 use std::collections::BTreeMap;
-use std::convert::Infallible;
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
@@ -76,7 +75,7 @@ impl Table {
             return;
         }
         let (mut found, mut before) = (Vec::new(), self.facts.low.clone());
-        let Ok(()) = self.read_blocks::<Infallible>(|place, last, read| {
+        let Ok(()) = self.read_blocks::<!>(|place, last, read| {
             let first = std::mem::replace(&mut before, Bytes::copy_from_slice(last));
             if read.is_err() {
                 found.push((place.offset, Hole { first, last: before.clone(), is_patched: false }));

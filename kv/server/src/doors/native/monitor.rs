@@ -13,6 +13,7 @@ use crate::doors::gate::Gate;
 use crate::doors::tls::refuse_other_store;
 
 /// Returns the report, or the message that refuses the query.
+#[expect(clippy::result_large_err, reason = "the refusal is a reply like any other")]
 pub(super) async fn answer(
     query: Query,
     gate: &mut Gate,

@@ -1,6 +1,5 @@
 //! Execution state of an atomic chunk: [`AtomicChunk`].
 
-use std::convert::Infallible;
 use std::ops::Range;
 
 use bytes::Bytes;
@@ -113,7 +112,7 @@ impl AtomicChunk {
         let chunk = checked.later(conversion_ms(ahead(time, now) + ahead_ms));
         let Ok(responses) =
             writer.execute_chunk(chunk.as_ref().unwrap_or(&checked), |writer, command| {
-                Ok::<_, Infallible>(writer.execute(command).unwrap_or_else(Error::into_response))
+                Ok::<_, !>(writer.execute(command).unwrap_or_else(Error::into_response))
             });
         let mut changes = Vec::with_capacity(held.len());
         for ((key, _, _), ms) in held.into_iter().zip(shifts) {
