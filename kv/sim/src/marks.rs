@@ -164,6 +164,7 @@ pub const PRODUCT: &[&str] = &[
     "a request for a lock follows the holder's last step into the log",
     "a request for held keys leaves the queue since its chunk has given up",
     "a request is executed again since a lock is gone",
+    "a request for locks relies on an earlier read index",
     "a request is given up",
     "a request is split over regions",
     "a request that is too large is not forwarded",
