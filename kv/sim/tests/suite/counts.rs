@@ -68,4 +68,6 @@ fn a_read_write_transaction_takes_three_timestamps_at_most_and_one_sync() {
     let cost = SqlBench::start().cost(Workload::ReadWrite, 128);
     assert!(cost.totals.timestamps <= 3 * cost.operations, "{cost:?}");
     assert!(cost.totals.entries <= cost.operations && cost.sequential_syncs == 1, "{cost:?}");
+    // 18 requests and two timestamps. Only the first read and the prewrite wait for the followers.
+    assert_eq!(cost.round_trips, 22.0);
 }
