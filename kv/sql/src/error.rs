@@ -91,6 +91,13 @@ impl Error {
     pub(crate) fn is_conflict(&self) -> bool {
         matches!(self.kind, Kind::Conflict | Kind::SchemaChanged)
     }
+
+    /// Whether it is due to the values of a row, and not to the state of the statement or of the cluster.
+    pub(crate) fn is_of_row(&self) -> bool {
+        use Kind::{Conflict, Interrupted, LockTimeout, SchemaChanged, Timeout, Unavailable};
+        ![Conflict, Interrupted, LockTimeout, SchemaChanged, Timeout, Unavailable]
+            .contains(&self.kind)
+    }
 }
 
 impl From<expr::Error> for Error {

@@ -17,7 +17,7 @@ use super::runtime_filter::{self, Filterable};
 use super::{Consumer, Executor};
 use crate::codec::range::KeyRange;
 use crate::datum::Value;
-use crate::error::{Error, Kind, Result};
+use crate::error::{Error, Result};
 use crate::plan::{Expr, Lookup, Plan, Scan, Slot};
 
 /// Rows of the first batch, unless the query has a limit. Each further batch is four times as large.
@@ -103,7 +103,7 @@ impl<'a> Executor<'a> {
             self.begin_filter(table, batch.rows.iter().map(|(row, _)| row[at].clone()).collect());
         }
         let wants_more = match ended {
-            Err(error) if !is_of_row(error.kind) => Err(error),
+            Err(error) if !error.is_of_row() => Err(error),
             // The consumer may stop before the row that has failed.
             ended => {
                 self.pass_on(&mut batch, consume).and_then(|it| if it { ended } else { Ok(false) })
@@ -237,10 +237,4 @@ impl<'a> Executor<'a> {
 /// Returns the key under which the pairs of a lookup are kept.
 fn key_of(lookup: &Lookup<'_>) -> (*const Scan, bool) {
     (lookup.scan, lookup.left.is_some())
-}
-
-/// Whether an error is due to the values of a row, and not to the state of the statement or of the cluster.
-pub(super) fn is_of_row(kind: Kind) -> bool {
-    use Kind::{Conflict, Interrupted, LockTimeout, SchemaChanged, Timeout, Unavailable};
-    ![Conflict, Interrupted, LockTimeout, SchemaChanged, Timeout, Unavailable].contains(&kind)
 }

@@ -7,7 +7,6 @@
 //! A rehearsal leaves no trace: it takes no lock and fills no cache, and its warnings and errors are dropped.
 
 use super::Executor;
-use super::ahead::is_of_row;
 use crate::codec::range::KeyRange;
 use crate::datum::Value;
 use crate::error::{Error, Result};
@@ -54,7 +53,7 @@ impl Executor<'_> {
         match is_whole {
             Ok(true) => Ok(Rehearsed::Ranges(ranges, lookups)),
             Ok(false) => Ok(Rehearsed::Useless),
-            Err(error) if is_of_row(error.kind) => Ok(Rehearsed::Incomplete),
+            Err(error) if error.is_of_row() => Ok(Rehearsed::Incomplete),
             Err(error) => Err(error),
         }
     }
