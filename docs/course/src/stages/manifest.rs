@@ -38,6 +38,14 @@ unused_mut = \"allow\"
 unused_variables = \"allow\"
 ";
 
+/// The libraries of the tests that are left out stay declared, and cargo would list them at each run.
+const CARGO_LINTS: &str = "\
+[workspace.lints.cargo]
+# Some are there for tests of your own.
+unused_workspace_dependencies = \"allow\"
+
+";
+
 /// The tables that replace the solution's. Only given crates that no edit affects do without the compiler's caches.
 const PROFILE: &str = "\
 [profile.dev]
@@ -87,7 +95,8 @@ fn workspace(text: &str, has_stubs: bool) -> String {
     });
     let text: String = tables.collect();
     let lints = "[workspace.lints.rust]\n";
-    if has_stubs { text.replace(lints, &format!("{lints}{STUB_LINTS}")) } else { text }
+    let stub_lints = if has_stubs { STUB_LINTS } else { "" };
+    text.replace(lints, &format!("{CARGO_LINTS}{lints}{stub_lints}"))
 }
 
 /// Returns a package's manifest without the targets that the tree lacks, and the dependencies that only those use.
