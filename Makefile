@@ -16,7 +16,7 @@ WITH_ROCKSDB = $(HAS_LIBCLANG) && dir=$$(kv/engine/native/rocksdb.sh) && ROCKSDB
 WITH_ANY_ROCKSDB = $(HAS_LIBCLANG) && kv/engine/native/prebuilt.sh env
 
 .DEFAULT_GOAL := help
-.PHONY: help run cluster test quick bench bench-engines bench-ycsb bench-cluster-ycsb bench-cost bench-counts bench-full bench-limit bench-micro bench-pools bench-raft bench-regions bench-shards bench-spread bench-syncs bench-wal sim-raft test-lsm test-rocksdb check fix fmt-check clippy docs-check tidy
+.PHONY: help run cluster test quick bench bench-engines bench-ycsb bench-cluster-ycsb bench-cost bench-counts bench-full bench-limit bench-micro bench-pools bench-raft bench-regions bench-shards bench-spread bench-syncs bench-wal sim-raft test-lsm test-rocksdb check fix fmt-check clippy clippy-backends docs-check tidy
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  %-16s %s\n", $$1, $$2 }' Makefile docs/course/stages.mk
@@ -146,6 +146,11 @@ fmt-check:
 
 clippy:
 	CARGO_BUILD_WARNINGS=deny $(CARGO) clippy --all-targets --test '*' --features mimalloc
+
+# What a plain build leaves out: the engine on RocksDB, and the bench with its other backends.
+clippy-backends:
+	$(WITH_ANY_ROCKSDB) CARGO_BUILD_WARNINGS=deny $(CARGO) clippy --all-targets --features tinykv-server/rocksdb \
+	  --package tinykv-bench --package tinykv-engine --package tinykv-server
 
 docs-check:
 	RUSTDOCFLAGS='-D warnings' $(CARGO) doc --no-deps --document-private-items

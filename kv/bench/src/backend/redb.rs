@@ -131,7 +131,7 @@ impl Engine for Redb {
                     }
                     Write::DeleteRange { range, .. } => {
                         if let Some(bounds) = bounds(range) {
-                            table.retain_in::<&[u8], _>(bounds, |_, _| false).map_err(other)?;
+                            table.retain_in(bounds, |_, _| false).map_err(other)?;
                         }
                     }
                 }
