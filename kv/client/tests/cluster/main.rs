@@ -16,6 +16,7 @@ mod partition;
 mod routing;
 mod running;
 mod scale;
+mod startup;
 mod transactions;
 
 use std::path::Path;
@@ -54,6 +55,8 @@ fn tests() -> Vec<Trial> {
         faults::stores_fail_and_come_back,
         faults::all_processes_end_with_start,
         faults::a_region_whose_stores_are_dead_is_not_consistent,
+        startup::a_start_fails_when_its_scheduler_dies,
+        startup::a_signal_ends_a_start_that_waits,
         partition::a_leader_that_is_cut_off_is_replaced,
         backup::a_restore_takes_a_prefix_and_mixes_no_sql_data,
         backup::an_export_has_a_collection_that_transactions_across_regions_change,

@@ -3,7 +3,7 @@
 use std::io::{BufRead, BufReader};
 use std::os::unix::process::{CommandExt, ExitStatusExt};
 use std::process::{Child, Command, ExitStatus, Stdio};
-use std::sync::mpsc::{self, Receiver, RecvTimeoutError};
+use std::sync::mpsc::{self, Receiver, RecvTimeoutError, TryRecvError};
 use std::time::{Duration, Instant};
 use std::{io, thread};
 
@@ -54,18 +54,19 @@ impl Process {
         Ok(())
     }
 
-    /// Waits until the process can be reached.
-    pub(super) fn wait_ready(&mut self) -> anyhow::Result<()> {
+    /// Whether the process has said that it can be reached. Fails if it has ended without that.
+    pub(super) fn is_ready(&mut self) -> anyhow::Result<bool> {
         if self.ready.is_empty() {
-            match self.lines.recv() {
+            match self.lines.try_recv() {
                 Ok(line) => self.ready = line,
-                Err(_) => {
+                Err(TryRecvError::Empty) => return Ok(false),
+                Err(TryRecvError::Disconnected) => {
                     let status = self.child.wait()?;
                     bail!("{} did not start ({status}); what it said is above", self.member);
                 }
             }
         }
-        Ok(())
+        Ok(true)
     }
 
     /// Returns a value of the ready line.
@@ -187,7 +188,7 @@ mod tests {
         let mut command = Command::new("sh");
         command.args(["-c", "trap '' TERM; echo ready; exec sleep 60"]);
         let mut process = Process::start(Member::Store(2), command).unwrap();
-        process.wait_ready().unwrap();
+        testkit::wait_until("the ready line", || process.is_ready().unwrap());
         let error = process.stop(Duration::from_millis(20)).unwrap_err();
         assert_eq!(error.to_string(), "store 2 did not stop within 20ms, and was killed");
         assert_eq!(process.status().state, State::Killed);

@@ -14,7 +14,7 @@ use clap::ValueEnum;
 use tokio::signal::unix::{SignalKind, signal};
 
 use super::control::Control;
-use super::launcher::Launcher;
+use super::launcher::{Launcher, Ports};
 use super::member::Member;
 use super::network::Network;
 use super::process::Process;
@@ -73,11 +73,18 @@ impl Start {
         // Install the handlers first, so that a signal during startup is caught.
         let mut interrupt = signal(SignalKind::interrupt())?;
         let mut term = signal(SignalKind::terminate())?;
+        let mut signalled = pin!(async {
+            tokio::select! { _ = interrupt.recv() => {}, _ = term.recv() => {} }
+        });
         let plan = self.plan(folder)?;
         std::fs::create_dir_all(folder)
             .with_context(|| format!("cannot make {}", folder.display()))?;
         let mut control = Control::listen(folder)?;
-        let mut supervisor = self.start(folder, plan).await?;
+        let (mut supervisor, ports) = self.prepare(folder, &plan).await?;
+        tokio::select! {
+            started = start_members(&mut supervisor, folder, &plan, &ports) => started?,
+            () = &mut signalled => return stop(supervisor),
+        }
         // Printed once every region has its copies.
         let mut text = Some(describe(&supervisor, folder)?);
         let client = match supervisor.processes.get(&Member::Scheduler) {
@@ -93,8 +100,7 @@ impl Start {
         let mut look = tokio::time::interval(LOOK);
         loop {
             tokio::select! {
-                _ = interrupt.recv() => break,
-                _ = term.recv() => break,
+                () = &mut signalled => return stop(supervisor),
                 () = &mut copied, if text.is_some() => {
                     std::io::stdout().write_all(text.take().unwrap_or_default().as_bytes())?;
                 }
@@ -105,10 +111,6 @@ impl Start {
                 _ = look.tick() => supervisor.report_ends(),
             }
         }
-        let errors: Vec<String> = supervisor.stop().iter().map(ToString::to_string).collect();
-        let (failed, reasons) = (errors.len(), errors.join("; "));
-        ensure!(failed == 0, "{failed} stores did not stop as they should: {reasons}");
-        Ok(ExitCode::SUCCESS)
     }
 
     /// Decides what to start. An existing folder fixes the number of stores: extra ones would not be members, and too
@@ -140,17 +142,21 @@ impl Start {
         Ok(Plan { stores, has_scheduler, mode })
     }
 
-    /// Starts all processes, and waits until each is ready.
-    async fn start(mut self, folder: &Path, plan: Plan) -> anyhow::Result<Supervisor> {
+    /// Returns a supervisor without processes, and the ports of the stores followed by those of the scheduler.
+    async fn prepare(
+        mut self,
+        folder: &Path,
+        plan: &Plan,
+    ) -> anyhow::Result<(Supervisor, Vec<Ports>)> {
         let count = plan.stores.len();
         let ports = self.launcher.ports(count + 1)?;
-        let (stores, scheduler) = ports.split_at(count);
+        let scheduler = ports[count];
         // The scheduler's peer port is unused, so the forwarder takes it.
-        let network = Network::start(format!("127.0.0.1:{}", scheduler[0].peer)).await;
+        let network = Network::start(format!("127.0.0.1:{}", scheduler.peer)).await;
         let network = network.context("cannot connect the stores")?;
         let (mut flags, mut founders) = (Vec::new(), BTreeSet::new());
         if plan.has_scheduler {
-            flags.push(format!("--scheduler=127.0.0.1:{}", scheduler[0].native));
+            flags.push(format!("--scheduler=127.0.0.1:{}", scheduler.native));
             flags.push(format!("--advertise-peer-addr={}", network.address));
         } else {
             founders.extend(&plan.stores);
@@ -158,29 +164,47 @@ impl Start {
         if plan.mode == Mode::Leaderless {
             flags.push(LEADERLESS.to_owned());
         }
-        let mut supervisor = Supervisor::new(folder, self.launcher, flags, founders, network);
-        let mut removed = Vec::new();
-        if plan.has_scheduler {
-            supervisor.start_scheduler(scheduler[0], count.min(REPLICAS))?.wait_ready()?;
-            let process = &supervisor.processes[&Member::Scheduler];
-            let client = scheduler::connect(process.field("native")?).await?;
-            removed = scheduler::removed_stores(&client).await?;
-        }
-        for (id, ports) in plan.stores.iter().zip(stores) {
-            if removed.contains(id) {
-                folder::remove_data(folder, *id)
-                    .context("cannot remove the data of a drained store")?;
-                continue;
-            }
-            let process = supervisor.start_store(*id, *ports)?;
-            if plan.has_scheduler {
-                // One after the other, so that they get their numbers in this order.
-                process.wait_ready()?;
-            }
-        }
-        supervisor.processes.values_mut().try_for_each(Process::wait_ready)?;
-        Ok(supervisor)
+        Ok((Supervisor::new(folder, self.launcher, flags, founders, network), ports))
     }
+}
+
+/// Starts all processes, and waits until each is ready.
+async fn start_members(
+    supervisor: &mut Supervisor,
+    folder: &Path,
+    plan: &Plan,
+    ports: &[Ports],
+) -> anyhow::Result<()> {
+    let count = plan.stores.len();
+    let mut removed = Vec::new();
+    if plan.has_scheduler {
+        supervisor.start_scheduler(ports[count], count.min(REPLICAS))?;
+        supervisor.wait_ready().await?;
+        let process = &supervisor.processes[&Member::Scheduler];
+        let client = scheduler::connect(process.field("native")?).await?;
+        removed = scheduler::removed_stores(&client).await?;
+    }
+    for (id, ports) in plan.stores.iter().zip(ports) {
+        if removed.contains(id) {
+            folder::remove_data(folder, *id)
+                .context("cannot remove the data of a drained store")?;
+            continue;
+        }
+        supervisor.start_store(*id, *ports)?;
+        if plan.has_scheduler {
+            // One after the other, so that they get their numbers in this order.
+            supervisor.wait_ready().await?;
+        }
+    }
+    supervisor.wait_ready().await
+}
+
+/// Stops all processes gracefully.
+fn stop(mut supervisor: Supervisor) -> anyhow::Result<ExitCode> {
+    let errors: Vec<String> = supervisor.stop().iter().map(ToString::to_string).collect();
+    let (failed, reasons) = (errors.len(), errors.join("; "));
+    ensure!(failed == 0, "{failed} stores did not stop as they should: {reasons}");
+    Ok(ExitCode::SUCCESS)
 }
 
 /// Describes how to reach the members. The last line is machine-readable.

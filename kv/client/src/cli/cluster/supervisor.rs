@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
-use anyhow::Context;
+use anyhow::{Context, bail};
 
 use super::control::{Answer, ClusterError, Request};
 use super::folder;
@@ -23,6 +23,9 @@ const JOIN: &str = "--join";
 
 /// Time for a process to stop. Handing its regions over and draining its connections take far less by default.
 const STOP_MAX: Duration = Duration::from_secs(60);
+
+/// Interval between checks whether the processes are ready.
+const READY_LOOK: Duration = Duration::from_millis(5);
 
 /// The processes of a cluster, which are killed when this is dropped.
 pub(super) struct Supervisor {
@@ -48,17 +51,13 @@ impl Supervisor {
         Supervisor { folder, launcher, flags, founders, network, processes }
     }
 
-    pub(super) fn start_scheduler(
-        &mut self,
-        ports: Ports,
-        replicas: usize,
-    ) -> anyhow::Result<&mut Process> {
+    pub(super) fn start_scheduler(&mut self, ports: Ports, replicas: usize) -> anyhow::Result<()> {
         let mut command = self.launcher.scheduler(&self.folder, ports)?;
         command.arg(format!("--replicas={replicas}"));
         self.start(Member::Scheduler, command)
     }
 
-    pub(super) fn start_store(&mut self, id: u64, ports: Ports) -> anyhow::Result<&mut Process> {
+    pub(super) fn start_store(&mut self, id: u64, ports: Ports) -> anyhow::Result<()> {
         let mut flags = self.flags.clone();
         if !self.has_scheduler() {
             let stores = self.founders.iter().chain([&id]).collect::<BTreeSet<_>>();
@@ -73,11 +72,32 @@ impl Supervisor {
         self.start(Member::Store(id), command)
     }
 
-    fn start(&mut self, member: Member, command: Command) -> anyhow::Result<&mut Process> {
+    /// Waits until all processes can be reached. Stores wait for their scheduler without end, so its exit is an error.
+    pub(super) async fn wait_ready(&mut self) -> anyhow::Result<()> {
+        loop {
+            let mut are_ready = true;
+            for process in self.processes.values_mut() {
+                are_ready &= process.is_ready()?;
+            }
+            if are_ready {
+                return Ok(());
+            }
+            if let Some(scheduler) = self.processes.get_mut(&Member::Scheduler)
+                && scheduler.is_ready()?
+                && let Some(status) = scheduler.take_end()
+            {
+                bail!("the scheduler ended while the stores were starting ({status})");
+            }
+            tokio::time::sleep(READY_LOOK).await;
+        }
+    }
+
+    fn start(&mut self, member: Member, command: Command) -> anyhow::Result<()> {
         let program = command.get_program().to_string_lossy().into_owned();
         let process = Process::start(member, command);
         let process = process.with_context(|| format!("cannot start {program}"))?;
-        Ok(self.processes.entry(member).insert_entry(process).into_mut())
+        self.processes.insert(member, process);
+        Ok(())
     }
 
     fn has_scheduler(&self) -> bool {
@@ -122,7 +142,7 @@ impl Supervisor {
     /// Starts a new store.
     fn add(&mut self, id: u64) -> anyhow::Result<()> {
         let ports = self.launcher.ports(1)?;
-        self.start_store(id, ports[0]).map(drop)
+        self.start_store(id, ports[0])
     }
 
     fn find(&mut self, member: Member) -> Result<&mut Process, ClusterError> {
