@@ -153,7 +153,9 @@ impl Process {
             bail!("{} did not stop within {limit}, and was killed", self.member);
         }
         let status = self.child.wait()?;
-        ensure!(status.success(), "{} ended with {status}", self.member);
+        // A process that has just been started has no handler yet.
+        let is_early = self.ready.is_empty() && status.signal() == Some(Signal::TERM.as_raw());
+        ensure!(status.success() || is_early, "{} ended with {status}", self.member);
         Ok(())
     }
 }
@@ -192,5 +194,19 @@ mod tests {
         let error = process.stop(Duration::from_millis(20)).unwrap_err();
         assert_eq!(error.to_string(), "store 2 did not stop within 20ms, and was killed");
         assert_eq!(process.status().state, State::Killed);
+    }
+
+    #[test]
+    fn only_a_process_that_is_not_ready_may_die_of_sigterm() {
+        let start = |script| {
+            let mut command = Command::new("sh");
+            command.args(["-c", script]);
+            Process::start(Member::Store(2), command).unwrap()
+        };
+        start("exec sleep 60").stop(Duration::from_secs(60)).unwrap();
+        let mut process = start("echo ready; exec sleep 60");
+        testkit::wait_until("the ready line", || process.is_ready().unwrap());
+        let error = process.stop(Duration::from_secs(60)).unwrap_err();
+        assert_eq!(error.to_string(), "store 2 ended with signal: 15 (SIGTERM)");
     }
 }
