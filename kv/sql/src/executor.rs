@@ -119,8 +119,8 @@ pub(crate) struct Executor<'a> {
     too_large: HashMap<*const Plan, Option<bool>>,
     /// The cost of the index lookups of each hash operator and subquery that has no table yet.
     lookups: HashMap<*const Plan, hash::Spent>,
-    /// The pairs that were fetched for lookups, by the address of their scan and whether a [`rehearsal`] gave the keys.
-    ahead: HashMap<(*const Scan, bool), fetched::Ahead>,
+    /// The pairs that were fetched for lookups, by the address of their scan and their rank.
+    ahead: HashMap<(*const Scan, usize), fetched::Ahead>,
     is_rehearsing: bool,
     /// The [runtime filters](runtime_filter) of joins, by the address of their scan; `None` after the join's first run.
     join_filters: HashMap<*const Scan, Option<Expr>>,

@@ -24,7 +24,7 @@ pub(crate) use self::bounds::{Bounds, is_coarse};
 pub(crate) use self::expr::{
     Estimate, Expr, Field, Probes, Subquery, Test, cannot_fail, has_subquery, listed_operand,
 };
-pub(crate) use self::lookups::{Lookup, lookups_in};
+pub(crate) use self::lookups::{Lookup, RANKS, lookups_in};
 pub(crate) use self::pushed::{TOP_ROWS_MAX, is_pushable};
 pub(crate) use self::scan::{Leap, Reduction, Scan};
 pub(crate) use ::expr::Slot;
@@ -245,6 +245,42 @@ impl Plan {
             true => self,
             false => self.then(Operator::Filter(search::filter(conditions))),
         }
+    }
+}
+
+impl Operator {
+    /// Returns the expressions that it evaluates for each row of its input. A hash operator's probe is not among them.
+    pub(crate) fn exprs(&self) -> Vec<&Expr> {
+        match self {
+            Operator::Filter(conditions) => conditions.iter().collect(),
+            Operator::Project(columns) => columns.iter().map(|it| &it.1).collect(),
+            Operator::Hash(hash) => hash.build.iter().collect(),
+            Operator::Group { keys, aggregates, .. } => {
+                keys.iter().chain(aggregates.iter().flat_map(AggregateCall::exprs)).collect()
+            }
+            Operator::Window { call, .. } => call.exprs().collect(),
+            Operator::Sort { keys, .. } => keys.iter().map(|it| &it.expr).collect(),
+            Operator::Rollup(keys) => keys.iter().map(|it| &it.expr).collect(),
+            Operator::OrNulls(_)
+            | Operator::Distinct { .. }
+            | Operator::Limit { .. }
+            | Operator::LimitWithTies { .. }
+            | Operator::Lock(_)
+            | Operator::SkipLocked(_)
+            | Operator::CountAndLimit { .. } => Vec::new(),
+        }
+    }
+}
+
+impl AggregateCall {
+    pub(crate) fn exprs(&self) -> impl Iterator<Item = &Expr> {
+        self.arguments.iter().chain(self.order.iter().map(|it| &it.expr))
+    }
+}
+
+impl WindowCall {
+    pub(crate) fn exprs(&self) -> impl Iterator<Item = &Expr> {
+        self.arguments.iter().chain(&self.partition).chain(self.order.iter().map(|it| &it.expr))
     }
 }
 

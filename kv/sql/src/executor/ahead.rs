@@ -3,7 +3,7 @@
 //! A join runs its inner side for each outer row, and so does a correlated subquery. One at a time, each lookup would wait
 //! for a round trip. So the operator collects a batch of outer rows, fetches what their lookups are going to read, and
 //! then passes the rows on as it would have. The scans find their pairs [fetched](super::fetched), or else ask the stores.
-//! If the inner side is a join itself, a [rehearsal](super::rehearsal) finds the keys of its later tables.
+//! If the inner side has joins or subqueries itself, a [rehearsal](super::rehearsal) finds their keys.
 //!
 //! The result is the same, since nothing shows that the input has run ahead: it has no effects, and its warnings and
 //! errors wait in the batch for their turn.
@@ -18,7 +18,7 @@ use super::{Consumer, Executor};
 use crate::codec::range::KeyRange;
 use crate::datum::Value;
 use crate::error::{Error, Result};
-use crate::plan::{Expr, Lookup, Plan, Scan, Slot};
+use crate::plan::{Expr, Lookup, Plan, RANKS, Scan, Slot};
 
 /// Rows of the first batch, unless the query has a limit. Each further batch is four times as large.
 const BATCH_FIRST: usize = 32;
@@ -114,7 +114,7 @@ impl<'a> Executor<'a> {
     }
 
     fn drop_fetched(&mut self, lookup: &Lookup<'_>) {
-        if self.fetched_by(lookup.scan, lookup.left.is_some()).is_some() {
+        if let Some(Ahead::Fetched(_)) = self.ahead.get(&key_of(lookup)) {
             self.ahead.remove(&key_of(lookup));
         }
     }
@@ -125,8 +125,7 @@ impl<'a> Executor<'a> {
     }
 
     fn is_worth_fetching(&self, lookup: &Lookup<'_>) -> bool {
-        let is_fetched_outside =
-            lookup.left.is_none() && self.fetched_by(lookup.scan, true).is_some();
+        let is_fetched_outside = self.fetched_among(lookup.scan, lookup.rank + 1..RANKS).is_some();
         let mut replacements = lookup.hashed.into_iter().chain(lookup.subquery);
         !(is_fetched_outside || matches!(self.ahead.get(&key_of(lookup)), Some(Ahead::Wide)))
             && replacements.all(|input| !self.tables.contains_key(&ptr::from_ref(input)))
@@ -189,9 +188,9 @@ impl<'a> Executor<'a> {
             if rows.len() <= 1 || !self.is_worth_fetching(lookup) {
                 continue;
             }
-            let found = match lookup.left {
-                Some(left) => self.rehearse((left, lookup.scan), &batch.slots, rows)?,
-                None => {
+            let found = match lookup.is_indirect() {
+                true => self.rehearse(lookup, &batch.slots, rows)?,
+                false => {
                     Rehearsed::Ranges(self.ranges_for(lookup.scan, &batch.slots, rows), rows.len())
                 }
             };
@@ -235,6 +234,6 @@ impl<'a> Executor<'a> {
 }
 
 /// Returns the key under which the pairs of a lookup are kept.
-fn key_of(lookup: &Lookup<'_>) -> (*const Scan, bool) {
-    (lookup.scan, lookup.left.is_some())
+fn key_of(lookup: &Lookup<'_>) -> (*const Scan, usize) {
+    (lookup.scan, lookup.rank)
 }

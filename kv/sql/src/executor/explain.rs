@@ -1,6 +1,7 @@
 //! `EXPLAIN`: a plan as indented lines, with the keys that it reads.
 
 use std::fmt::Display;
+use std::slice;
 
 use super::Executor;
 use super::profile::Profile;
@@ -15,13 +16,20 @@ const RANGES_SHOWN: usize = 8;
 
 impl Executor<'_> {
     pub(crate) fn explain(&mut self, statement: &Statement) -> Result<Vec<String>> {
-        let (title, plan) = match statement {
+        let (title, plan, targets) = match statement {
             Statement::Query(query) => return self.lines(&query.plan, None),
-            Statement::Insert(insert) => ("Insert", &insert.rows),
-            Statement::Update { rows, .. } => ("Update", &rows.plan),
-            Statement::Delete { rows, .. } => ("Delete", &rows.plan),
+            Statement::Insert(insert) => ("Insert", &insert.rows, slice::from_ref(&insert.target)),
+            Statement::Update { rows, targets } => ("Update", &rows.plan, &targets[..]),
+            Statement::Delete { rows, .. } => ("Delete", &rows.plan, &[][..]),
         };
-        Ok(tree(title, self.lines(plan, None)?))
+        let mut below = self.lines(plan, None)?;
+        below.extend(
+            self.subquery_lines(
+                targets.iter().flat_map(|it| &it.assignments).map(|it| &it.1),
+                None,
+            )?,
+        );
+        Ok(tree(title, below))
     }
 
     /// Runs a query, drops its rows, and explains it with the work of each operator.
@@ -46,7 +54,10 @@ impl Executor<'_> {
 
     fn plain_lines(&mut self, plan: &Plan, profile: Option<&Profile>) -> Result<Vec<String>> {
         let (title, left, right) = match plan {
-            Plan::Values { rows, .. } => return Ok(vec![format!("Values: {} rows", rows.len())]),
+            Plan::Values { rows, .. } => {
+                let below = self.subquery_lines(rows.iter().flatten(), profile)?;
+                return Ok(tree(&format!("Values: {} rows", rows.len()), below));
+            }
             Plan::File { .. } => return Ok(vec!["Lines of a file".to_owned()]),
             Plan::Shared { rows, .. } => {
                 return Ok(tree("Computed once", self.lines(&rows.query.plan, profile)?));
@@ -111,15 +122,25 @@ impl Executor<'_> {
             Operator::CountAndLimit { .. } => ("Count and limit", Vec::new()),
             Operator::Rollup(keys) => ("Rollup", keys.iter().map(|it| &it.expr).collect()),
         };
-        let (mut below, mut parts) = (self.lines(input, profile)?, Vec::new());
-        exprs.iter().for_each(|it| it.walk(&mut |part| parts.push(part)));
-        for part in parts {
-            if let Expr::Subquery(subquery, _) = part {
-                below.extend(tree("Subquery", self.lines(&subquery.query.plan, profile)?));
-            }
-        }
+        let mut below = self.lines(input, profile)?;
+        below.extend(self.subquery_lines(operator.exprs(), profile)?);
         below.iter().try_for_each(|line| self.memory.add(line.len()))?;
         Ok(tree(&titled(title, exprs), below))
+    }
+
+    fn subquery_lines<'e>(
+        &mut self,
+        exprs: impl IntoIterator<Item = &'e Expr>,
+        profile: Option<&Profile>,
+    ) -> Result<Vec<String>> {
+        let (mut lines, mut parts) = (Vec::new(), Vec::new());
+        exprs.into_iter().for_each(|it| it.walk(&mut |part| parts.push(part)));
+        for part in parts {
+            if let Expr::Subquery(subquery, _) = part {
+                lines.extend(tree("Subquery", self.lines(&subquery.query.plan, profile)?));
+            }
+        }
+        Ok(lines)
     }
 
     fn scan_lines(&mut self, scan: &Scan) -> Result<Vec<String>> {

@@ -1,5 +1,6 @@
 //! The pairs that the lookups of a [batch of rows](super::ahead) are going to read: [`Fetched`].
 
+use std::ops::Range;
 use std::ptr;
 
 use bytes::Bytes;
@@ -10,7 +11,7 @@ use super::memory::Reservation;
 use crate::codec::key;
 use crate::codec::range::{self, KeyRange};
 use crate::error::Result;
-use crate::plan::Scan;
+use crate::plan::{RANKS, Scan};
 use crate::store::rows::checked;
 
 /// Average number of pairs of a lookup from which it is worth a round trip of its own.
@@ -79,15 +80,15 @@ impl Executor<'_> {
     }
 
     fn fetched(&self, scan: &Scan) -> Option<&Fetched> {
-        self.fetched_by(scan, true).or_else(|| self.fetched_by(scan, false))
+        self.fetched_among(scan, 0..RANKS)
     }
 
-    /// Returns the pairs of a scan that were fetched after a rehearsal, or without one.
-    pub(super) fn fetched_by(&self, scan: &Scan, is_rehearsed: bool) -> Option<&Fetched> {
-        match self.ahead.get(&(ptr::from_ref(scan), is_rehearsed))? {
+    /// Returns the pairs of a scan that were fetched at the highest of some [ranks](crate::plan::Lookup::rank).
+    pub(super) fn fetched_among(&self, scan: &Scan, ranks: Range<usize>) -> Option<&Fetched> {
+        ranks.rev().find_map(|rank| match self.ahead.get(&(ptr::from_ref(scan), rank))? {
             Ahead::Fetched(fetched) => Some(fetched),
             Ahead::Wide => None,
-        }
+        })
     }
 
     /// Reads the ranges of a number of lookups, and the rows of index entries. `None` if they do not fit in memory.

@@ -6,7 +6,7 @@ use crate::codec::key;
 use crate::datum::Value;
 use crate::error::Result;
 use crate::function::aggregate::Partial;
-use crate::plan::{AggregateCall, Expr, Plan, Slot};
+use crate::plan::{AggregateCall, Expr, Plan, Slot, lookups_in};
 
 impl<'a> Executor<'a> {
     /// Produces the first row of each group, with the results of the aggregates. The rows of groups that do not fit in
@@ -20,8 +20,7 @@ impl<'a> Executor<'a> {
         consume: Consumer<'_, 'a>,
     ) -> Result<bool> {
         let (mut groups, mut later) = (Groups::new(calls, kept, &self.memory), self.sorter(None));
-        let evaluated = keys.iter().chain(calls.iter().flat_map(|it| &it.arguments));
-        self.for_each_evaluating(input, evaluated, |executor| {
+        self.for_each_evaluating(input, evaluated(keys, calls), |executor| {
             let partials = executor.partials.take();
             let key = key::transient(&executor.eval_all(keys)?);
             let number = match groups.number_of(&key) {
@@ -77,7 +76,8 @@ impl<'a> Executor<'a> {
         consume: Consumer<'_, 'a>,
     ) -> Result<bool> {
         let mut open: Option<Groups<'_>> = None;
-        let wants_more = self.run(input, &mut |executor| {
+        let lookups = lookups_in(evaluated(keys, calls));
+        let wants_more = self.run_ahead(input, &[], &lookups, &mut |executor| {
             let partials = executor.partials.take();
             let key = key::transient(&executor.eval_all(keys)?);
             if let Some(ended) = open.take_if(|it| it.number_of(&key).is_none()) {
@@ -104,6 +104,10 @@ impl<'a> Executor<'a> {
     fn finish_single(&mut self, mut single: Groups<'_>) -> Result<()> {
         single.close(self)?.try_for_each(|(_, number)| single.finish(self, number))
     }
+}
+
+fn evaluated<'p>(keys: &'p [Expr], calls: &'p [AggregateCall]) -> impl Iterator<Item = &'p Expr> {
+    keys.iter().chain(calls.iter().flat_map(AggregateCall::exprs))
 }
 
 fn partials_in(values: &[Value]) -> Option<Vec<Partial>> {

@@ -133,6 +133,7 @@ impl<'a> Executor<'a> {
 
     /// Reads the input of a hash operator.
     fn build_for(&mut self, input: &Plan, hash: &Hash, size: Size) -> Result<Rc<HashTable>> {
+        self.end_rehearsal()?;
         let keys = (&hash.build[..], hash.strict);
         let table = self.build(input, keys, self.read_among(&hash.kept), &hash.outer, size)?;
         if hash.outer.is_empty() && hash.lookup.is_none() {

@@ -18,7 +18,7 @@ use crate::codec::key;
 use crate::datum::Value;
 use crate::error::Result;
 use crate::fiber;
-use crate::plan::{Expr, Plan, Slot};
+use crate::plan::{Expr, Plan, Slot, lookups_in};
 use partial::PartialKeys;
 
 /// A table that may continue in a file takes this part of a statement's memory.
@@ -136,7 +136,7 @@ impl Executor<'_> {
         self.tables.get(&ptr::from_ref(plan)).filter(|it| it.outer == self.save(outer)).cloned()
     }
 
-    /// Reads and caches the values of some slots in the rows of a plan.
+    /// Reads and caches the values of some slots in the rows of a plan. A rehearsal does not cache them: their warnings would be lost.
     pub(super) fn build(
         &mut self,
         plan: &Plan,
@@ -145,8 +145,9 @@ impl Executor<'_> {
         outer: &[Slot],
         size: Size,
     ) -> Result<Rc<HashTable>> {
-        self.end_rehearsal()?;
-        self.tables.remove(&ptr::from_ref(plan));
+        if !self.is_rehearsing {
+            self.tables.remove(&ptr::from_ref(plan));
+        }
         let mut table = HashTable {
             rows: HashMap::new(),
             file: None,
@@ -159,7 +160,7 @@ impl Executor<'_> {
             memory: self.memory.sibling(),
         };
         let (earlier, mut sorter) = (std::mem::take(&mut self.scanned_tables), None);
-        let ended = self.run(plan, &mut |executor| {
+        let ended = self.run_ahead(plan, &[], &lookups_in(keys.0), &mut |executor| {
             let (key, row) = (executor.hash_key_of(keys)?, executor.save(&table.slots));
             let spills = match size {
                 Size::Any => table.memory.is_beyond(MEMORY_SHARE),
@@ -182,7 +183,10 @@ impl Executor<'_> {
             let file = self.resources.store.temp.create()?;
             table.file = Some(Buckets::write(file, sorter.finish()?, self.resources.interrupt)?);
         }
-        Ok(self.tables.entry(plan).or_insert(Rc::new(table)).clone())
+        Ok(match self.is_rehearsing {
+            true => Rc::new(table),
+            false => self.tables.entry(plan).or_insert(Rc::new(table)).clone(),
+        })
     }
 
     /// Returns the key of the row in the slots.

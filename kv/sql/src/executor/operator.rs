@@ -103,7 +103,10 @@ impl<'a> Executor<'a> {
                 self.count_and_limit(input, *offset, *count, consume)
             }
             Operator::Rollup(keys) => {
-                self.run(input, &mut |executor| executor.roll_up(keys, consume))
+                let lookups = lookups_in(operator.exprs());
+                self.run_ahead(input, &[], &lookups, &mut |executor| {
+                    executor.roll_up(keys, consume)
+                })
             }
             Operator::Sort { keys, limit, kept } => self.sort(input, keys, *limit, kept, consume),
             Operator::Hash(hash) => self.probe(input, hash, consume),

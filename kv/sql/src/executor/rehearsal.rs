@@ -1,16 +1,16 @@
-//! Keys for the later tables of a join that runs once for each row of a [batch](super::ahead).
+//! Keys for the joins and subqueries within a plan that runs once for each row of a [batch](super::ahead).
 //!
-//! Such a join, as in a correlated subquery, has few rows in each run, so its own batches save no round trip. The enclosing
-//! batch therefore *rehearses* the join's left side for all its rows, on the pairs that it has fetched already, and fetches
-//! the lookups of the right side together.
+//! Such a plan, as that of a correlated subquery, has few rows in each run, so its own batches save no round trip. The
+//! enclosing batch therefore *rehearses* what leads to a lookup for all its rows, on the pairs that it has fetched already,
+//! and fetches the keys together. So each level of nesting takes its round trips once.
 //!
 //! A rehearsal leaves no trace: it takes no lock and fills no cache, and its warnings and errors are dropped.
 
-use super::Executor;
+use super::{Consumer, Executor};
 use crate::codec::range::KeyRange;
 use crate::datum::Value;
 use crate::error::{Error, Result};
-use crate::plan::{Plan, Scan, Slot};
+use crate::plan::{Lookup, Plan, Slot};
 
 /// Average number of rows of a left side from which the join's own batches are large enough.
 const ROWS_MAX: usize = 16;
@@ -25,15 +25,15 @@ pub(super) enum Rehearsed {
     Incomplete,
 }
 
-impl Executor<'_> {
-    /// Runs `left` for some rows of these slots, and collects the ranges of a scan for each row that it produces.
+impl<'a> Executor<'a> {
+    /// Collects the ranges that a lookup is going to read for some rows of these slots.
     pub(super) fn rehearse(
         &mut self,
-        (left, scan): (&Plan, &Scan),
+        Lookup { lefts, scan, .. }: &Lookup<'_>,
         slots: &[Slot],
         rows: &[(Vec<Value>, Vec<Error>)],
     ) -> Result<Rehearsed> {
-        if !left.may_run_ahead(self.slots.len()) {
+        if !lefts.iter().all(|it| it.may_run_ahead(self.slots.len())) {
             return Ok(Rehearsed::Useless);
         }
         let (profile, scanned, warnings) = (self.profile.take(), self.scanned, self.warnings.len());
@@ -41,7 +41,7 @@ impl Executor<'_> {
         self.is_rehearsing = true;
         let is_whole = self.each(rows, |executor, (row, _)| {
             executor.restore(slots, row);
-            executor.run(left, &mut |executor| {
+            executor.run_nested(lefts, &mut |executor| {
                 let own = executor.key_ranges(scan)?;
                 lookups += own.len();
                 ranges.extend(own);
@@ -55,6 +55,14 @@ impl Executor<'_> {
             Ok(false) => Ok(Rehearsed::Useless),
             Err(error) if error.is_of_row() => Ok(Rehearsed::Incomplete),
             Err(error) => Err(error),
+        }
+    }
+
+    /// Runs each plan for each row of the one before it.
+    fn run_nested(&mut self, plans: &[&Plan], consume: Consumer<'_, 'a>) -> Result<bool> {
+        match plans {
+            [] => consume(self),
+            [first, rest @ ..] => self.run(first, &mut |it| it.run_nested(rest, consume)),
         }
     }
 

@@ -56,11 +56,15 @@ impl Executor<'_> {
     /// Returns the rows of a subquery, under their values in the `keyed` columns.
     pub(super) fn rows_of(
         &mut self,
-        Subquery { query, test, outer, is_volatile, probes, .. }: &Subquery,
+        subquery @ Subquery { query, test, outer, is_volatile, probes, .. }: &Subquery,
         keyed: &[usize],
     ) -> Result<Rc<HashTable>> {
         if let Some(table) = self.cached(&query.plan, outer).filter(|_| !is_volatile) {
             return Ok(table);
+        }
+        // An uncorrelated one would run for each row, without a cache.
+        if self.is_rehearsing && (outer.is_empty() || !self.is_pure(subquery)) {
+            self.end_rehearsal()?;
         }
         let keys: Vec<Expr> =
             keyed.iter().map(|at| Expr::Field(query.fields[*at].clone())).collect();
@@ -73,7 +77,7 @@ impl Executor<'_> {
         };
         let table =
             self.build(&query.plan, (&keys, keys.len()), slots_of(&query.fields), outer, size);
-        if table.as_ref().is_err_and(|it| it.kind == Kind::OutOfMemory) {
+        if !self.is_rehearsing && table.as_ref().is_err_and(|it| it.kind == Kind::OutOfMemory) {
             self.too_large.entry(&query.plan).or_default();
         }
         table
@@ -91,8 +95,7 @@ impl Executor<'_> {
         }
         let value = self.compute(subquery, row)?;
         // A subquery with effects, such as those of `GET_LOCK`, runs for each row.
-        let is_pure = self.results.pure.entry(key.0);
-        if !*is_pure.or_insert_with(|| subquery.query.plan.may_run_ahead(self.slots.len())) {
+        if self.is_rehearsing || !self.is_pure(subquery) {
             return Ok(value);
         }
         let memory = self.results.memory.get_or_insert_with(|| self.memory.sibling());
@@ -104,6 +107,11 @@ impl Executor<'_> {
             self.results.values.insert(key, value.clone());
         }
         Ok(value)
+    }
+
+    fn is_pure(&mut self, subquery: &Subquery) -> bool {
+        let known = self.results.pure.entry(subquery);
+        *known.or_insert_with(|| subquery.query.plan.may_run_ahead(self.slots.len()))
     }
 
     /// Forgets what correlated subqueries may have read of a table. An upsert evaluates them between its writes.
@@ -187,7 +195,7 @@ impl Executor<'_> {
             let has_rows = (is_too_large && subquery.outer.is_empty()).then(|| self.has_rows(plan));
             return Ok(has_rows.transpose()?.map(|it| (!it).then_some(false).into()));
         }
-        if !is_too_large && self.count_lookup(plan) > probes.count_max {
+        if !is_too_large && !self.is_rehearsing && self.count_lookup(plan) > probes.count_max {
             return Ok(None);
         }
         if self.rows_of(&probes.equal, &[])?.len > 0 {

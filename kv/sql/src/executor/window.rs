@@ -71,7 +71,7 @@ impl<'a> Executor<'a> {
         let has_distance = bounds.iter().any(|it| matches!(it, Some(FrameBound::Distance { .. })));
         let position = has_distance.then(|| &call.order[0].expr);
         let mut sorter = self.sorter(None);
-        self.for_each(input, |executor| {
+        self.for_each_evaluating(input, call.exprs(), |executor| {
             let mut key = key::transient(&executor.eval_all(&call.partition)?);
             let prefix = key.len();
             key.extend(executor.sort_key(&call.order)?);

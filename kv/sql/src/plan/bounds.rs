@@ -72,6 +72,17 @@ impl Bounds {
         }
     }
 
+    /// Returns the expressions with which it compares the column.
+    pub(crate) fn compared(&self) -> Vec<&Expr> {
+        match self {
+            Bounds::Compare(_, value) => vec![value],
+            Bounds::All(parts) | Bounds::Any(parts) => {
+                parts.iter().flat_map(Bounds::compared).collect()
+            }
+            _ => Vec::new(),
+        }
+    }
+
     /// Whether one of its simple conditions passes a test.
     pub(crate) fn has(&self, test: &impl Fn(&Bounds) -> bool) -> bool {
         match self {

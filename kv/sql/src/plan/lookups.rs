@@ -1,43 +1,86 @@
 //! The scans that an operator begins for each of its rows: [`Lookup`].
 
-use std::slice;
+use std::{ptr, slice};
+
+use foldhash::{HashMap, HashMapExt};
 
 use super::{Bounds, Expr, Hash, Operator, Plan, Scan, has_subquery};
 
-/// A scan whose keys depend on the row of an enclosing operator, and on nothing that is computed after that row but `left`.
-#[derive(Clone, Copy)]
+/// Number of [ranks](Lookup::rank). Lookups that lie deeper are left to the operators in between.
+pub(crate) const RANKS: usize = 6;
+
+/// Number of nested subqueries that are searched. Copies of an expression share theirs, so each level may multiply the work.
+const LEVELS: usize = 4;
+
+/// A scan whose keys depend on the row of an enclosing operator, and on nothing that is computed after that row but `lefts`.
 pub(crate) struct Lookup<'p> {
     pub(crate) scan: &'p Scan,
-    /// The left side of the join that begins the scan for each of its rows.
-    pub(crate) left: Option<&'p Plan>,
+    /// The plans for each of whose rows the next one runs, and after the last one the scan.
+    pub(crate) lefts: Vec<&'p Plan>,
+    /// The number of operators in between that could fetch it too, each for fewer rows.
+    pub(crate) rank: usize,
     /// The input of the hash table that may take its place.
     pub(crate) hashed: Option<&'p Plan>,
     /// The plan of the subquery whose rows may do so.
     pub(crate) subquery: Option<&'p Plan>,
 }
 
+impl Lookup<'_> {
+    /// Whether its keys depend on the rows of other scans.
+    pub(crate) fn is_indirect(&self) -> bool {
+        !self.lefts.is_empty() || has_computed_bounds(self.scan)
+    }
+}
+
 impl Plan {
-    /// Returns the lookups with which a run of this plan begins, followed by those that its joins make for their rows.
+    /// Returns the lookups of a run of this plan, each after those that give its keys.
     pub(crate) fn lookups(&self) -> Vec<Lookup<'_>> {
+        distinct(self.lookups_within(LEVELS))
+    }
+
+    fn lookups_within(&self, levels: usize) -> Vec<Lookup<'_>> {
         match self {
-            Plan::Unary(input, Operator::Hash(Hash { lookup: Some(lookup), .. })) => {
-                let mut lookups = lookup.lookups();
-                lookups.iter_mut().for_each(|it| it.hashed = Some(input));
+            Plan::Unary(input, Operator::Hash(hash)) => {
+                let mut lookups = of_subqueries(&hash.probe, levels);
+                match &hash.lookup {
+                    Some(lookup) => {
+                        let own = lookup.lookups_within(levels).into_iter();
+                        lookups.extend(own.map(|it| Lookup { hashed: Some(input), ..it }));
+                    }
+                    None => lookups.extend(input.lookups_within(levels)),
+                }
                 lookups
             }
-            Plan::Join { left, right } if left.begins_with_lookups() => {
-                let later = right.lookups().into_iter().filter(|it| it.left.is_none());
-                left.lookups()
-                    .into_iter()
-                    .chain(later.map(|it| Lookup { left: Some(left), ..it }))
-                    .collect()
+            Plan::Unary(input, operator) => {
+                input.lookups_before(levels, || of_subqueries(operator.exprs(), levels))
             }
-            Plan::Unary(input, _) | Plan::Join { left: input, .. } => input.lookups(),
-            Plan::Set { left, right, .. } => [left.lookups(), right.lookups()].concat(),
-            Plan::Scan(scan) => lookups_among(slice::from_ref(scan)),
-            Plan::Merge(scans) => lookups_among(scans),
+            Plan::Join { left, right } => {
+                left.lookups_before(levels, || right.lookups_within(levels))
+            }
+            Plan::Set { left, right, .. } => {
+                [left, right].into_iter().flat_map(|it| it.lookups_within(levels)).collect()
+            }
+            Plan::Scan(scan) => of_scans(slice::from_ref(scan), levels),
+            Plan::Merge(scans) => of_scans(scans, levels),
             _ => Vec::new(),
         }
+    }
+
+    /// Returns its lookups, and then those that are made for each of its rows, if it can produce these without a request.
+    fn lookups_before<'p>(
+        &'p self,
+        levels: usize,
+        later: impl FnOnce() -> Vec<Lookup<'p>>,
+    ) -> Vec<Lookup<'p>> {
+        let mut lookups = self.lookups_within(levels);
+        if !lookups.is_empty() || matches!(self, Plan::Values { .. }) {
+            for mut lookup in later().into_iter().filter(|it| it.rank + 1 < RANKS) {
+                lookup.lefts.insert(0, self);
+                lookup.rank += 1;
+                lookups.push(lookup);
+            }
+        }
+        lookups
     }
 
     /// Whether it begins with a lookup, also on each side of a set operation.
@@ -49,7 +92,7 @@ impl Plan {
             Plan::Set { left, right, .. } => {
                 left.begins_with_lookups() && right.begins_with_lookups()
             }
-            Plan::Scan(scan) => is_lookup(&scan.bounds),
+            Plan::Scan(scan) => is_lookup(scan) && !has_computed_bounds(scan),
             _ => false,
         }
     }
@@ -76,38 +119,66 @@ impl Plan {
     }
 }
 
-/// Returns the lookups of the subqueries in some expressions.
+/// Returns the lookups of the subqueries in some expressions, each after those that give its keys.
 pub(crate) fn lookups_in<'p>(exprs: impl IntoIterator<Item = &'p Expr>) -> Vec<Lookup<'p>> {
+    of_subqueries(exprs, LEVELS)
+}
+
+fn of_subqueries<'p>(exprs: impl IntoIterator<Item = &'p Expr>, levels: usize) -> Vec<Lookup<'p>> {
     let mut lookups = Vec::new();
+    let Some(levels) = levels.checked_sub(1) else { return lookups };
     for expr in exprs {
         expr.walk(&mut |part| match part {
             Expr::Subquery(subquery, _) if !subquery.outer.is_empty() => {
                 let first = subquery.probes.as_ref().map_or(&**subquery, |it| &it.equal);
-                lookups.extend(first.query.plan.lookups())
+                lookups.extend(first.query.plan.lookups_within(levels))
             }
             // Its probes last until its rows are read, or for good if those do not fit in memory.
             Expr::Subquery(subquery, _)
                 if let Some(probes) = subquery.probes.as_ref().filter(|it| it.count_max > 0) =>
             {
-                let own = probes.equal.query.plan.lookups().into_iter();
+                let own = probes.equal.query.plan.lookups_within(levels).into_iter();
                 lookups.extend(own.map(|it| Lookup { subquery: Some(&subquery.query.plan), ..it }));
             }
             _ => {}
         });
     }
+    distinct(lookups)
+}
+
+fn of_scans(scans: &[Scan], levels: usize) -> Vec<Lookup<'_>> {
+    let mut lookups = Vec::new();
+    for scan in scans.iter().filter(|it| is_lookup(it)) {
+        if has_computed_bounds(scan) {
+            lookups.extend(of_subqueries(scan.bounds.iter().flat_map(Bounds::compared), levels));
+        }
+        lookups.push(Lookup { scan, lefts: Vec::new(), rank: 0, hashed: None, subquery: None });
+    }
     lookups
 }
 
-fn lookups_among(scans: &[Scan]) -> Vec<Lookup<'_>> {
-    let lookups = scans.iter().filter(|it| is_lookup(&it.bounds));
-    lookups.map(|scan| Lookup { scan, left: None, hashed: None, subquery: None }).collect()
+/// Keeps the first lookup of each scan, at the highest rank of them all. A filter repeats the subqueries of its scan's bounds.
+fn distinct(mut lookups: Vec<Lookup<'_>>) -> Vec<Lookup<'_>> {
+    if lookups.len() > 1 {
+        let mut ranks = HashMap::new();
+        for lookup in &lookups {
+            let rank = ranks.entry(ptr::from_ref(lookup.scan)).or_default();
+            *rank = lookup.rank.max(*rank);
+        }
+        lookups.retain_mut(|it| {
+            ranks.remove(&ptr::from_ref(it.scan)).map(|rank| it.rank = rank).is_some()
+        });
+    }
+    lookups
 }
 
-/// Whether bounds read a row, and can be computed from it without a query.
-fn is_lookup(bounds: &[Bounds]) -> bool {
-    let needs_query = |simple: &Bounds| match simple {
-        Bounds::Compare(_, value) => has_subquery(value),
-        other => other.has_subquery(),
-    };
-    !bounds.iter().all(Bounds::is_constant) && !bounds.iter().any(|it| it.has(&needs_query))
+/// Whether the bounds of a scan read a row, and take no list of values from a subquery.
+fn is_lookup(scan: &Scan) -> bool {
+    !scan.is_constant() && !scan.bounds.iter().any(Bounds::has_subquery)
+}
+
+/// Whether a bound of a scan needs the value of a subquery.
+fn has_computed_bounds(scan: &Scan) -> bool {
+    let is_computed = |it: &Bounds| matches!(it, Bounds::Compare(_, value) if has_subquery(value));
+    scan.bounds.iter().any(|it| it.has(&is_computed))
 }

@@ -4,9 +4,7 @@
 use std::collections::HashSet;
 use std::ptr;
 
-use super::{
-    Bounds, Expr, Operator, Plan, Query, Scan, Slot, SortKey, Statement, Subquery, Target, Test,
-};
+use super::{Bounds, Expr, Operator, Plan, Query, Scan, Slot, Statement, Subquery, Target, Test};
 
 struct Usage {
     is_read: Vec<bool>,
@@ -148,33 +146,27 @@ impl Usage {
 
     /// Slots that an operator only keeps for later ones do not count.
     fn operator(&mut self, operator: &Operator) {
+        self.exprs(operator.exprs());
         match operator {
-            Operator::Filter(conditions) => self.exprs(conditions),
-            Operator::Project(columns) => self.exprs(columns.iter().map(|it| &it.1)),
-            Operator::OrNulls(_) | Operator::Limit { .. } | Operator::CountAndLimit { .. } => {}
-            Operator::Rollup(keys) => self.exprs(keys.iter().map(|it| &it.expr)),
             Operator::Distinct { slots, .. } => self.slots(slots),
             Operator::Lock(slots) | Operator::SkipLocked(slots) => {
                 self.has_effects = true;
                 self.slots(slots);
             }
-            Operator::Sort { keys, .. } => self.keys(keys),
             Operator::LimitWithTies { slot, .. } => self.slots(&[*slot]),
             Operator::Hash(hash) => {
-                self.exprs(hash.build.iter().chain(&hash.probe));
+                self.exprs(&hash.probe);
                 hash.lookup.iter().for_each(|it| self.plan(it));
             }
-            Operator::Group { keys, aggregates, .. } => {
-                self.exprs(keys);
-                for call in aggregates {
-                    self.exprs(&call.arguments);
-                    self.keys(&call.order);
-                }
-            }
-            Operator::Window { call, .. } => {
-                self.exprs(call.arguments.iter().chain(&call.partition));
-                self.keys(&call.order);
-            }
+            Operator::Filter(_)
+            | Operator::Project(_)
+            | Operator::OrNulls(_)
+            | Operator::Group { .. }
+            | Operator::Window { .. }
+            | Operator::Sort { .. }
+            | Operator::Limit { .. }
+            | Operator::CountAndLimit { .. }
+            | Operator::Rollup(_) => {}
         }
     }
 
@@ -190,10 +182,6 @@ impl Usage {
             Bounds::Among(subquery, _) => self.subquery(subquery),
             Bounds::All(parts) | Bounds::Any(parts) => parts.iter().for_each(|it| self.bounds(it)),
         }
-    }
-
-    fn keys(&mut self, keys: &[SortKey]) {
-        self.exprs(keys.iter().map(|it| &it.expr));
     }
 
     fn exprs<'e>(&mut self, exprs: impl IntoIterator<Item = &'e Expr>) {

@@ -17,6 +17,7 @@ mod limits;
 mod lists;
 mod load;
 mod named_locks;
+mod nesting;
 mod plan_cache;
 mod plans;
 mod protocol;

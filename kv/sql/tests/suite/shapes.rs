@@ -544,7 +544,7 @@ fn query(rng: &mut StdRng) -> String {
         1 => format!("({}) @", on.replace('=', "<=>")),
         _ => on,
     };
-    match rng.random_range(0..19) {
+    match rng.random_range(0..22) {
         0 => format!("SELECT id, {exact} FROM $ x WHERE {name} {symbol} {value} ORDER BY id"),
         1 => format!("SELECT {exact} FROM $ x ORDER BY {exact} {direction} LIMIT {limit}, 40"),
         2 => {
@@ -592,6 +592,18 @@ fn query(rng: &mut StdRng) -> String {
         17 => format!(
             "SELECT x.id, y.id, z.id FROM $ x LEFT JOIN ($ y JOIN $ z ON z.{exact} = y.id - {limit}) ON {on} \
              WHERE {filter} ORDER BY 1, 2, 3 LIMIT 90"
+        ),
+        18 => format!(
+            "SELECT id, (SELECT SUM((SELECT COUNT(*) FROM $ z WHERE z.{exact} = y.id - {limit})) FROM $ y WHERE {on} \
+             AND EXISTS (SELECT 1 FROM $ w WHERE w.id = y.i + x.i)) FROM $ x ORDER BY id"
+        ),
+        19 => format!(
+            "SELECT x.id, z.id FROM $ x LEFT JOIN $ z \
+             ON z.{exact} = (SELECT y.{exact} FROM $ y WHERE {on} ORDER BY y.id {direction} LIMIT 1) ORDER BY 1, 2 LIMIT 200"
+        ),
+        20 => format!(
+            "SELECT id, SUM((SELECT SUM(y.id) FROM $ y WHERE {on})) OVER (ORDER BY (SELECT y.{exact} FROM $ y \
+             WHERE y.id = x.id + {limit}), id) FROM $ x WHERE {filter} ORDER BY id"
         ),
         _ => format!(
             "SELECT COUNT(DISTINCT {name}), SUM(DISTINCT {exact}) FROM (SELECT *, id + 1 AS n FROM $ #) x \
