@@ -19,7 +19,7 @@ pub(crate) enum Bounds {
     Null,
     Compare(Comparison, Expr),
     Prefix(String),
-    /// The column has one of the values of a subquery, which reads no outer slot, in the column at a position.
+    /// The column has one of the values of a subquery, which reads no slot of this table, in the column at a position.
     Among(Arc<Subquery>, usize),
     /// The column is not null, and has none of some constant values.
     Except(Box<Bounds>),
@@ -54,7 +54,11 @@ impl Bounds {
 
     /// Whether it reads no slot.
     pub(crate) fn is_constant(&self) -> bool {
-        !self.has(&|it| matches!(it, Bounds::Compare(_, value) if !value.slots().is_empty()))
+        !self.has(&|it| match it {
+            Bounds::Compare(_, value) => !value.slots().is_empty(),
+            Bounds::Among(subquery, _) => !subquery.outer.is_empty(),
+            _ => false,
+        })
     }
 
     pub(crate) fn has_subquery(&self) -> bool {
@@ -72,14 +76,13 @@ impl Bounds {
         }
     }
 
-    /// Returns the expressions with which it compares the column.
-    pub(crate) fn compared(&self) -> Vec<&Expr> {
+    /// Returns its simple conditions.
+    pub(crate) fn simple(&self) -> Vec<&Bounds> {
         match self {
-            Bounds::Compare(_, value) => vec![value],
             Bounds::All(parts) | Bounds::Any(parts) => {
-                parts.iter().flat_map(Bounds::compared).collect()
+                parts.iter().flat_map(Bounds::simple).collect()
             }
-            _ => Vec::new(),
+            simple => vec![simple],
         }
     }
 

@@ -73,7 +73,7 @@ impl Plan {
         later: impl FnOnce() -> Vec<Lookup<'p>>,
     ) -> Vec<Lookup<'p>> {
         let mut lookups = self.lookups_within(levels);
-        if !lookups.is_empty() || matches!(self, Plan::Values { .. }) {
+        if !lookups.is_empty() || self.begins_in_memory() {
             for mut lookup in later().into_iter().filter(|it| it.rank + 1 < RANKS) {
                 lookup.lefts.insert(0, self);
                 lookup.rank += 1;
@@ -83,16 +83,33 @@ impl Plan {
         lookups
     }
 
+    /// Whether it begins with constants, or with a hash table that its first run leaves behind.
+    fn begins_in_memory(&self) -> bool {
+        match self {
+            Plan::Values { .. } => true,
+            Plan::Unary(_, Operator::Hash(hash)) => hash.outer.is_empty(),
+            Plan::Unary(first, _) | Plan::Join { left: first, .. } => first.begins_in_memory(),
+            _ => false,
+        }
+    }
+
     /// Whether it begins with a lookup, also on each side of a set operation.
     pub(crate) fn begins_with_lookups(&self) -> bool {
+        self.begins_with(|scan| is_lookup(scan) && !has_computed_bounds(scan))
+    }
+
+    /// The same, but the keys may come from further subqueries.
+    pub(crate) fn is_keyed(&self) -> bool {
+        self.begins_with(is_lookup)
+    }
+
+    fn begins_with(&self, test: fn(&Scan) -> bool) -> bool {
         match self {
             Plan::Unary(_, Operator::Hash(Hash { lookup: Some(first), .. }))
             | Plan::Unary(first, _)
-            | Plan::Join { left: first, .. } => first.begins_with_lookups(),
-            Plan::Set { left, right, .. } => {
-                left.begins_with_lookups() && right.begins_with_lookups()
-            }
-            Plan::Scan(scan) => is_lookup(scan) && !has_computed_bounds(scan),
+            | Plan::Join { left: first, .. } => first.begins_with(test),
+            Plan::Set { left, right, .. } => left.begins_with(test) && right.begins_with(test),
+            Plan::Scan(scan) => test(scan),
             _ => false,
         }
     }
@@ -149,8 +166,15 @@ fn of_subqueries<'p>(exprs: impl IntoIterator<Item = &'p Expr>, levels: usize) -
 fn of_scans(scans: &[Scan], levels: usize) -> Vec<Lookup<'_>> {
     let mut lookups = Vec::new();
     for scan in scans.iter().filter(|it| is_lookup(it)) {
-        if has_computed_bounds(scan) {
-            lookups.extend(of_subqueries(scan.bounds.iter().flat_map(Bounds::compared), levels));
+        for simple in scan.bounds.iter().filter(|it| it.has(&is_computed)).flat_map(Bounds::simple)
+        {
+            match simple {
+                Bounds::Compare(_, value) => lookups.extend(of_subqueries([value], levels)),
+                Bounds::Among(subquery, _) if levels > 0 => {
+                    lookups.extend(subquery.query.plan.lookups_within(levels - 1));
+                }
+                _ => {}
+            }
         }
         lookups.push(Lookup { scan, lefts: Vec::new(), rank: 0, hashed: None, subquery: None });
     }
@@ -172,13 +196,20 @@ fn distinct(mut lookups: Vec<Lookup<'_>>) -> Vec<Lookup<'_>> {
     lookups
 }
 
-/// Whether the bounds of a scan read a row, and take no list of values from a subquery.
+/// Whether the bounds of a scan read a row, and not the whole result of an uncorrelated subquery.
 fn is_lookup(scan: &Scan) -> bool {
-    !scan.is_constant() && !scan.bounds.iter().any(Bounds::has_subquery)
+    let is_long = |it: &Bounds| it.has_subquery() && it.is_constant();
+    !scan.is_constant() && !scan.bounds.iter().any(|it| it.has(&is_long))
 }
 
-/// Whether a bound of a scan needs the value of a subquery.
 fn has_computed_bounds(scan: &Scan) -> bool {
-    let is_computed = |it: &Bounds| matches!(it, Bounds::Compare(_, value) if has_subquery(value));
     scan.bounds.iter().any(|it| it.has(&is_computed))
+}
+
+/// Whether a simple bound needs a subquery.
+fn is_computed(simple: &Bounds) -> bool {
+    match simple {
+        Bounds::Compare(_, value) => has_subquery(value),
+        other => other.has_subquery(),
+    }
 }

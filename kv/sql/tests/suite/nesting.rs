@@ -58,6 +58,54 @@ fn subqueries_are_fetched_together_wherever_they_stand() {
 }
 
 #[test]
+fn a_subquery_is_fetched_for_the_rows_of_a_hash_table() {
+    let mut shop = Shop::new(Options::default());
+    let (result, reads, _) = shop.measure(
+        "SELECT SUM((SELECT (SELECT SUM(total) FROM orders p WHERE p.id > o.id AND p.id < o.id + 2) \
+         FROM orders o WHERE o.total = u.id)) FROM users u WHERE id <= 500",
+    );
+    assert_eq!(result, (2..=501).sum::<i32>().to_string());
+    // The first batch has no table to rehearse on.
+    assert!(reads <= 50, "{reads}");
+}
+
+#[test]
+fn a_correlated_list_gives_the_keys_of_a_table() {
+    let list = "(SELECT total + 1 FROM orders WHERE user = u.id)";
+    for analyze in ["DO 0", "ANALYZE TABLE p"] {
+        let mut shop = Shop::new(Options::default());
+        shop.measure(&format!(
+            "CREATE TABLE p (id INT PRIMARY KEY, n INT, KEY (n)); INSERT INTO p SELECT id, id FROM orders; {analyze}"
+        ));
+        for query in [
+            format!(
+                "SELECT SUM((SELECT SUM(n) FROM p WHERE id IN {list})) FROM users u WHERE id BETWEEN 2 AND 101"
+            ),
+            format!(
+                "SELECT SUM((SELECT SUM(id) FROM p WHERE n IN {list})) FROM users u WHERE id BETWEEN 2 AND 101"
+            ),
+            format!(
+                "SELECT SUM(n) FROM users u JOIN p ON p.id IN {list} WHERE u.id BETWEEN 2 AND 101"
+            ),
+            format!(
+                "SELECT SUM(n) FROM users u LEFT JOIN p ON p.id IN {list} WHERE u.id BETWEEN 2 AND 101"
+            ),
+        ] {
+            let (result, reads, pairs) = shop.measure(&query);
+            assert_eq!(
+                result,
+                (2..=101).map(|id| 3 * id + 3000).sum::<i32>().to_string(),
+                "{query}"
+            );
+            assert!(
+                reads <= 25 && pairs <= 1000,
+                "{reads} reads, {pairs} pairs after {analyze}: {query}"
+            );
+        }
+    }
+}
+
+#[test]
 fn an_update_fetches_the_subqueries_within_its_subqueries() {
     let mut shop = Shop::new(Options::default());
     let (result, reads, _) = shop.measure(&format!(

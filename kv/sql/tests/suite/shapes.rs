@@ -544,7 +544,7 @@ fn query(rng: &mut StdRng) -> String {
         1 => format!("({}) @", on.replace('=', "<=>")),
         _ => on,
     };
-    match rng.random_range(0..22) {
+    match rng.random_range(0..24) {
         0 => format!("SELECT id, {exact} FROM $ x WHERE {name} {symbol} {value} ORDER BY id"),
         1 => format!("SELECT {exact} FROM $ x ORDER BY {exact} {direction} LIMIT {limit}, 40"),
         2 => {
@@ -604,6 +604,17 @@ fn query(rng: &mut StdRng) -> String {
         20 => format!(
             "SELECT id, SUM((SELECT SUM(y.id) FROM $ y WHERE {on})) OVER (ORDER BY (SELECT y.{exact} FROM $ y \
              WHERE y.id = x.id + {limit}), id) FROM $ x WHERE {filter} ORDER BY id"
+        ),
+        21 => format!(
+            "SELECT id, (SELECT CONCAT(COUNT(*), '/', SUM(z.id)) FROM $ z WHERE z.{other} IN (SELECT y.{other} FROM $ y WHERE {on})), \
+             (SELECT z.id FROM $ z WHERE (z.id, z.{exact}) IN (SELECT y.id + 1, y.{exact} FROM $ y WHERE {on}) \
+             ORDER BY z.id {direction} LIMIT 1) FROM $ x ORDER BY id"
+        ),
+        22 => format!(
+            "SELECT x.id, z.id FROM $ x {} JOIN $ z ON z.{exact} IN (SELECT y.{exact} FROM $ y WHERE {on}) {} \
+             WHERE {filter} ORDER BY 1, 2 LIMIT 200",
+            pick(rng, &[&["", "LEFT"]]),
+            pick(rng, &[&["", "OR z.id = x.id", "AND z.i = x.i", "AND z.id > x.id"]])
         ),
         _ => format!(
             "SELECT COUNT(DISTINCT {name}), SUM(DISTINCT {exact}) FROM (SELECT *, id + 1 AS n FROM $ #) x \

@@ -65,7 +65,7 @@ impl<'a> KeyColumn<'a> {
             }
             Expr::Subquery(subquery, row)
                 if subquery.test == Test::Any(Comparison::Eq)
-                    && subquery.outer.is_empty()
+                    && self.can_list(subquery)
                     && (row.len() == 1 || subquery.is_keyed(row)) =>
             {
                 self.among(subquery, row.iter().position(|it| self.is(it))?)
@@ -119,6 +119,12 @@ impl<'a> KeyColumn<'a> {
 
     fn is(&self, expr: &Expr) -> bool {
         expr.as_slot() == Some(self.slot)
+    }
+
+    /// Whether a subquery can give the keys of the table. A correlated one runs for each outer row, so it must use an index.
+    fn can_list(&self, Subquery { outer, is_volatile, query, .. }: &Subquery) -> bool {
+        let is_own = |slot| self.source.columns().contains(slot);
+        outer.is_empty() || !is_volatile && !outer.iter().any(is_own) && query.plan.is_keyed()
     }
 
     fn among(&self, subquery: &Arc<Subquery>, at: usize) -> Option<Bounds> {
