@@ -57,6 +57,8 @@ pub(super) struct HashTable {
     outer: Vec<Value>,
     /// The ids of the tables that were scanned for it.
     scanned_tables: Vec<u64>,
+    /// Whether a rehearsal has built it, and dropped the warnings of its rows.
+    pub(super) is_rehearsed: bool,
     memory: Reservation,
 }
 
@@ -136,7 +138,7 @@ impl Executor<'_> {
         self.tables.get(&ptr::from_ref(plan)).filter(|it| it.outer == self.save(outer)).cloned()
     }
 
-    /// Reads and caches the values of some slots in the rows of a plan. A rehearsal does not cache them: their warnings would be lost.
+    /// Reads and caches the values of some slots in the rows of a plan.
     pub(super) fn build(
         &mut self,
         plan: &Plan,
@@ -145,9 +147,7 @@ impl Executor<'_> {
         outer: &[Slot],
         size: Size,
     ) -> Result<Rc<HashTable>> {
-        if !self.is_rehearsing {
-            self.tables.remove(&ptr::from_ref(plan));
-        }
+        self.tables.remove(&ptr::from_ref(plan));
         let mut table = HashTable {
             rows: HashMap::new(),
             file: None,
@@ -157,6 +157,7 @@ impl Executor<'_> {
             partial: RefCell::default(),
             outer: self.save(outer),
             scanned_tables: Vec::new(),
+            is_rehearsed: self.is_rehearsing,
             memory: self.memory.sibling(),
         };
         let (earlier, mut sorter) = (std::mem::take(&mut self.scanned_tables), None);
@@ -183,10 +184,7 @@ impl Executor<'_> {
             let file = self.resources.store.temp.create()?;
             table.file = Some(Buckets::write(file, sorter.finish()?, self.resources.interrupt)?);
         }
-        Ok(match self.is_rehearsing {
-            true => Rc::new(table),
-            false => self.tables.entry(plan).or_insert(Rc::new(table)).clone(),
-        })
+        Ok(self.tables.entry(plan).or_insert(Rc::new(table)).clone())
     }
 
     /// Returns the key of the row in the slots.

@@ -4,7 +4,7 @@
 //! enclosing batch therefore *rehearses* what leads to a lookup for all its rows, on the pairs that it has fetched already,
 //! and fetches the keys together. So each level of nesting takes its round trips once.
 //!
-//! A rehearsal leaves no trace: it takes no lock and fills no cache, and its warnings and errors are dropped.
+//! A rehearsal leaves no trace: it takes no lock, and its cached rows, warnings and errors are dropped.
 
 use super::{Consumer, Executor};
 use crate::codec::range::KeyRange;
@@ -13,7 +13,7 @@ use crate::error::{Error, Result};
 use crate::plan::{Lookup, Plan, Slot};
 
 /// Average number of rows of a left side from which the join's own batches are large enough.
-const ROWS_MAX: usize = 16;
+const ROWS_MAX: usize = 64;
 
 /// Result of a rehearsal.
 pub(super) enum Rehearsed {
@@ -50,6 +50,7 @@ impl<'a> Executor<'a> {
         });
         (self.is_rehearsing, self.profile, self.scanned) = (false, profile, scanned);
         self.warnings.truncate(warnings);
+        self.tables.retain(|_, it| !it.is_rehearsed);
         match is_whole {
             Ok(true) => Ok(Rehearsed::Ranges(ranges, lookups)),
             Ok(false) => Ok(Rehearsed::Useless),

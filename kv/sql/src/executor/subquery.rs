@@ -62,7 +62,7 @@ impl Executor<'_> {
         if let Some(table) = self.cached(&query.plan, outer).filter(|_| !is_volatile) {
             return Ok(table);
         }
-        // An uncorrelated one would run for each row, without a cache.
+        // An uncorrelated one would run again in each rehearsal.
         if self.is_rehearsing && (outer.is_empty() || !self.is_pure(subquery)) {
             self.end_rehearsal()?;
         }

@@ -40,12 +40,12 @@ pub(crate) struct Subquery {
     pub(crate) outer: Vec<Slot>,
     /// Whether it draws random values, so that its rows are never reused.
     pub(crate) is_volatile: bool,
-    /// `None` if it is correlated, or nothing is known.
+    /// For one run of the subquery of `IN`; `None` if nothing is known.
     pub(crate) estimate: Option<Estimate>,
     /// Lookups that may answer `IN` for a few rows.
     pub(crate) probes: Option<Box<Probes>>,
-    /// If it is correlated: an outer column, and a subquery with all values of that for which it can hold.
-    pub(crate) keys: Option<(Slot, Arc<Subquery>)>,
+    /// If it is correlated: outer columns, each with a subquery for all values of that for which it can hold. The narrower come first.
+    pub(crate) keys: Vec<(Slot, Arc<Subquery>)>,
     /// Its syntax, under `WITH ROLLUP`, whose keys are recognized by that.
     pub(crate) source: Option<Box<ast::Query>>,
 }
@@ -89,7 +89,7 @@ impl Subquery {
             is_volatile: false,
             estimate: None,
             probes: None,
-            keys: None,
+            keys: Vec::new(),
             source: None,
         }
     }

@@ -95,21 +95,29 @@ impl Plan {
 
     /// Whether it begins with a lookup, also on each side of a set operation.
     pub(crate) fn begins_with_lookups(&self) -> bool {
-        self.begins_with(|scan| is_lookup(scan) && !has_computed_bounds(scan))
+        self.begins_with(
+            |it| matches!(it, Plan::Scan(scan) if is_lookup(scan) && !has_computed_bounds(scan)),
+        )
     }
 
-    /// The same, but the keys may come from further subqueries.
+    /// Whether a run reads no table from its start: it may also begin with keys from further subqueries, with those of a hash
+    /// table that is built once, or with constants.
     pub(crate) fn is_keyed(&self) -> bool {
-        self.begins_with(is_lookup)
+        self.begins_with(|it| match it {
+            Plan::Values { .. } => true,
+            Plan::Scan(scan) => is_lookup(scan),
+            Plan::Unary(_, Operator::Hash(hash)) => hash.outer.is_empty() && !hash.probe.is_empty(),
+            _ => false,
+        })
     }
 
-    fn begins_with(&self, test: fn(&Scan) -> bool) -> bool {
+    fn begins_with(&self, test: fn(&Plan) -> bool) -> bool {
         match self {
+            _ if test(self) => true,
             Plan::Unary(_, Operator::Hash(Hash { lookup: Some(first), .. }))
             | Plan::Unary(first, _)
             | Plan::Join { left: first, .. } => first.begins_with(test),
             Plan::Set { left, right, .. } => left.begins_with(test) && right.begins_with(test),
-            Plan::Scan(scan) => test(scan),
             _ => false,
         }
     }

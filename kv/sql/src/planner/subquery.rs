@@ -52,8 +52,9 @@ impl Planner<'_> {
 
     pub(super) fn exists(&mut self, query: &ast::Query) -> Result<Expr> {
         let (mut subquery, Copies { join, .. }) = self.subquery(query, Test::Exists, &[])?;
-        subquery.keys =
-            join.and_then(|it| semijoin::keys(&self.environment, it, &subquery.outer, None));
+        subquery.keys = join
+            .map(|it| semijoin::keys(&self.environment, it, &subquery.outer, None))
+            .unwrap_or_default();
         if let (Some(expansion), ast::Body::Select(select)) = (&mut self.expansion, &query.body)
             && let [ast::Item::All(_, span)] = &select.items[..]
             && !select.is_distinct
@@ -99,7 +100,7 @@ impl Planner<'_> {
             let (environment, column) = (&self.environment, Expr::Field(field.clone()));
             let keys =
                 |it| semijoin::keys(environment, it, &subquery.outer, Some([&column, operand]));
-            subquery.keys = join.and_then(keys);
+            subquery.keys = join.map(keys).unwrap_or_default();
             let probes = whole.and_then(|it| semijoin::probes(environment, &subquery, it, operand));
             subquery.probes = probes.map(Box::new);
         }
@@ -131,7 +132,7 @@ impl Planner<'_> {
             self.random_calls = before;
         }
         let environment = &self.environment;
-        let estimate = (is_in && outer.is_empty()).then(|| rows.estimate(environment)).flatten();
+        let estimate = is_in.then(|| rows.estimate(environment)).flatten();
         copies.whole = (is_in && row.len() == 1).then(|| rows.copy(environment)).flatten();
         let (planned, is_volatile) =
             (Query::of((fields, rows), environment), self.random_calls > before);

@@ -106,6 +106,63 @@ fn a_correlated_list_gives_the_keys_of_a_table() {
 }
 
 #[test]
+fn a_subquery_that_links_two_tables_leads_from_either_one_to_the_other() {
+    let mut shop = Shop::new(Options::default());
+    shop.measure("CREATE TABLE p (id INT PRIMARY KEY, n INT); INSERT INTO p SELECT id, id FROM orders; ANALYZE TABLE p");
+    let linked =
+        "EXISTS (SELECT 1 FROM orders o WHERE o.user = u.id AND o.id = p.id AND o.total = p.n)";
+    let of_users = (2..=101).map(|id| 3 * id + 2997).sum::<i32>();
+    for (query, expected) in [
+        (
+            format!(
+                "SELECT SUM((SELECT SUM(n) FROM p WHERE {linked})) FROM users u WHERE id BETWEEN 2 AND 101"
+            ),
+            of_users,
+        ),
+        (
+            format!("SELECT SUM(n) FROM users u JOIN p ON {linked} WHERE u.id BETWEEN 2 AND 101"),
+            of_users,
+        ),
+        (
+            format!("SELECT SUM(u.id) FROM users u JOIN p ON {linked} WHERE p.id <= 100"),
+            (2..=101).sum(),
+        ),
+    ] {
+        assert_eq!(shop.measure(&query).0, expected.to_string(), "{query}");
+        shop.assert_linear(&format!("({query}) d"));
+    }
+    // No index leads from a total to its order.
+    let listed = "users u JOIN p ON p.id IN (SELECT id FROM orders WHERE total = u.id)";
+    assert_eq!(shop.measure(&format!("SELECT COUNT(*) FROM {listed}")).0, "1000");
+    shop.assert_linear(listed);
+}
+
+#[test]
+fn the_operand_of_a_correlated_list_leads_to_the_outer_rows() {
+    let mut shop = Shop::new(Options::default());
+    let list = "(SELECT id FROM orders WHERE user = u.id)";
+    for query in [
+        format!("SELECT u.id FROM users u WHERE 2077 IN {list}"),
+        format!("SELECT u.id FROM users u JOIN orders o ON o.id IN {list} WHERE o.id = 2077"),
+    ] {
+        let (result, reads, pairs) = shop.measure(&query);
+        assert!(
+            result == "78" && reads + pairs < 12,
+            "{result}, {reads} reads, {pairs} pairs: {query}"
+        );
+    }
+}
+
+#[test]
+fn a_correlated_list_may_include_the_outer_row() {
+    let mut shop = Shop::new(Options::default());
+    let list = "(SELECT id + 1 FROM users WHERE id = u.id UNION SELECT u.id)";
+    let feeds = format!("users u LEFT JOIN orders o ON o.user IN {list} WHERE u.id <= 100");
+    assert_eq!(shop.measure(&format!("SELECT COUNT(*) FROM {feeds}")).0, "600");
+    shop.assert_linear(&feeds);
+}
+
+#[test]
 fn an_update_fetches_the_subqueries_within_its_subqueries() {
     let mut shop = Shop::new(Options::default());
     let (result, reads, _) = shop.measure(&format!(
@@ -132,6 +189,9 @@ fn a_subquery_that_is_rehearsed_for_a_key_warns_and_fails_as_otherwise() {
     let warnings =
         |end| format!("{}; SELECT @@warning_count", nested("a.total + (a.status OR 0)", end));
     assert_eq!(run(&warnings("id < 50")), "49");
+    let same_key = "SELECT (SELECT b.user FROM orders b WHERE b.id = (SELECT a.total + (a.status OR 0) FROM orders a \
+                    WHERE a.id = u.org)) FROM users u WHERE id IN (1, 11); SELECT @@warning_count";
+    assert_eq!(run(same_key), "1");
     let overflows = "9223372036854775805 + a.total - 9223372036854775805";
     assert_eq!(run(&nested(overflows, "id < 50 LIMIT 2")), "2\n3");
     assert!(run(&nested(overflows, "id < 50")).starts_with("error 1690"));

@@ -50,7 +50,7 @@ impl Shop {
     }
 
     /// Checks that no operator of a join produces many more rows than the tables have.
-    fn assert_linear(&mut self, join: &str) {
+    pub(crate) fn assert_linear(&mut self, join: &str) {
         let plan = run(&mut self.session, &format!("EXPLAIN ANALYZE SELECT COUNT(*) FROM {join}"));
         let rows = plan.split("(rows=").skip(1);
         let rows = rows.map(|it| it.split(' ').next().unwrap().parse::<u32>().unwrap());
@@ -544,7 +544,7 @@ fn query(rng: &mut StdRng) -> String {
         1 => format!("({}) @", on.replace('=', "<=>")),
         _ => on,
     };
-    match rng.random_range(0..24) {
+    match rng.random_range(0..27) {
         0 => format!("SELECT id, {exact} FROM $ x WHERE {name} {symbol} {value} ORDER BY id"),
         1 => format!("SELECT {exact} FROM $ x ORDER BY {exact} {direction} LIMIT {limit}, 40"),
         2 => {
@@ -615,6 +615,32 @@ fn query(rng: &mut StdRng) -> String {
              WHERE {filter} ORDER BY 1, 2 LIMIT 200",
             pick(rng, &[&["", "LEFT"]]),
             pick(rng, &[&["", "OR z.id = x.id", "AND z.i = x.i", "AND z.id > x.id"]])
+        ),
+        23 => format!(
+            "SELECT id, (SELECT CONCAT(COUNT(*), '/', SUM(z.id)) FROM $ z \
+             WHERE {}EXISTS (SELECT 1 FROM $ y WHERE {on} AND y.{other} = z.{other} {})) FROM $ x ORDER BY id",
+            pick(rng, &[&["", "", "NOT "]]),
+            pick(
+                rng,
+                &[&[
+                    "",
+                    "AND y.id > z.id",
+                    "AND y.id + z.i > x.id",
+                    "GROUP BY y.i HAVING COUNT(*) < 3"
+                ]]
+            )
+        ),
+        24 => format!(
+            "SELECT x.id, z.id FROM $ x {} JOIN $ z ON EXISTS (SELECT 1 FROM $ y {} JOIN $ w ON w.id = y.id + 1 \
+             WHERE {on} AND w.{exact} = z.{exact}) WHERE {filter} ORDER BY 1, 2 LIMIT 200",
+            pick(rng, &[&["", "LEFT"]]),
+            pick(rng, &[&["", "LEFT"]])
+        ),
+        25 => format!(
+            "SELECT x.id, z.id FROM $ z JOIN $ x ON {} IN (SELECT y.{exact} FROM $ y WHERE {on} {}) \
+             WHERE z.id % 9 = {limit} ORDER BY 1, 2",
+            pick(rng, &[&["z.?", "x.?", "z.id", "2"]]).replace('?', exact),
+            pick(rng, &[&["", "", "AND y.id > z.id", "UNION SELECT x.?"]]).replace('?', exact)
         ),
         _ => format!(
             "SELECT COUNT(DISTINCT {name}), SUM(DISTINCT {exact}) FROM (SELECT *, id + 1 AS n FROM $ #) x \

@@ -71,7 +71,8 @@ impl<'a> KeyColumn<'a> {
                 self.among(subquery, row.iter().position(|it| self.is(it))?)
             }
             Expr::Subquery(subquery, _) => {
-                self.among(&subquery.keys.as_ref().filter(|it| it.0 == self.slot)?.1, 0)
+                let mut keys = subquery.keys.iter();
+                self.among(&keys.find(|(slot, it)| *slot == self.slot && self.can_list(it))?.1, 0)
             }
             Expr::Call(function, arguments, _) => match (function.name(), &arguments[..]) {
                 ("isnull", [operand]) if self.is(operand) => Some(Bounds::Null),
@@ -121,7 +122,7 @@ impl<'a> KeyColumn<'a> {
         expr.as_slot() == Some(self.slot)
     }
 
-    /// Whether a subquery can give the keys of the table. A correlated one runs for each outer row, so it must use an index.
+    /// Whether a subquery can give the keys of the table. A correlated one runs for each outer row, so it must find its rows by a key.
     fn can_list(&self, Subquery { outer, is_volatile, query, .. }: &Subquery) -> bool {
         let is_own = |slot| self.source.columns().contains(slot);
         outer.is_empty() || !is_volatile && !outer.iter().any(is_own) && query.plan.is_keyed()
