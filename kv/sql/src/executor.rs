@@ -122,6 +122,7 @@ pub(crate) struct Executor<'a> {
     /// The pairs that were fetched for lookups, by the address of their scan and their rank.
     ahead: HashMap<(*const Scan, usize), fetched::Ahead>,
     is_rehearsing: bool,
+    idle: fetched::Idle,
     /// The [runtime filters](runtime_filter) of joins, by the address of their scan; `None` after the join's first run.
     join_filters: HashMap<*const Scan, Option<Expr>>,
     /// The generators of the calls of `RAND` with a constant seed, by the number of the call.
@@ -178,6 +179,7 @@ impl<'a> Executor<'a> {
             lookups: HashMap::new(),
             ahead: HashMap::new(),
             is_rehearsing: false,
+            idle: fetched::Idle::default(),
             join_filters: HashMap::new(),
             sequences: HashMap::new(),
             steps: 0,

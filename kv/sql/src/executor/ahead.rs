@@ -160,15 +160,24 @@ impl<'a> Executor<'a> {
         let mut wants_more = Ok(true);
         while !rows.is_empty() && wants_more == Ok(true) {
             let count = rows.len().min(batch.fetched_max);
+            batch.lookups.iter().for_each(|it| self.drop_fetched(it));
             if !self.fetch_all(batch, &rows[..count])? {
                 batch.fetched_max = count / 2;
+                // What was fetched in vain says nothing about its scan.
+                batch.lookups.iter().for_each(|it| self.idle.forget(it.scan));
                 continue;
             }
-            wants_more = self.each(rows.drain(..count), |executor, (row, warnings)| {
+            let mut misses = self.idle.misses;
+            wants_more = self.each(0..count, |executor, at| {
+                if std::mem::replace(&mut misses, executor.idle.misses) != executor.idle.misses {
+                    executor.fetch_all(batch, &rows[at..count])?;
+                }
+                let (row, warnings) = std::mem::take(&mut rows[at]);
                 batch.slots.iter().zip(row).for_each(|(slot, value)| executor.slots[*slot] = value);
                 warnings.into_iter().for_each(|it| executor.note(it));
                 consume(executor)
             });
+            rows.drain(..count);
         }
         if wants_more == Ok(true) {
             last_warnings.into_iter().for_each(|it| self.note(it));
@@ -177,15 +186,18 @@ impl<'a> Executor<'a> {
         wants_more
     }
 
-    /// Fetches the lookups for some rows of a batch, if they are several. Returns `false` if that takes too much memory.
+    /// Fetches the missing lookups for some rows of a batch, if they are several. Returns `false` if that takes too much memory.
     fn fetch_all(
         &mut self,
         batch: &Batch<'_, '_>,
         rows: &[(Vec<Value>, Vec<Error>)],
     ) -> Result<bool> {
         for lookup in batch.lookups {
-            self.drop_fetched(lookup);
-            if rows.len() <= 1 || !self.is_worth_fetching(lookup) {
+            if rows.len() <= 1
+                || self.ahead.contains_key(&key_of(lookup))
+                || !self.is_worth_fetching(lookup)
+                || self.idle.passes_over(lookup.scan)
+            {
                 continue;
             }
             let found = match lookup.is_indirect() {
@@ -207,6 +219,9 @@ impl<'a> Executor<'a> {
             {
                 let (pairs, keys) = fetched.counts();
                 self.count_fetched(input, pairs, keys, requests);
+            }
+            if let Ahead::Fetched(_) = ahead {
+                self.idle.note_fetch(lookup.scan);
             }
             self.ahead.insert(key_of(lookup), ahead);
         }

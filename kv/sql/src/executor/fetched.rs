@@ -42,6 +42,35 @@ pub(super) struct Fetched {
     memory: Reservation,
 }
 
+/// The scans that have not run since their pairs were last fetched. Their subquery may have its results cached, or stand in a
+/// branch that no row takes. Nothing more is fetched for them until they run again.
+#[derive(Default)]
+pub(super) struct Idle {
+    /// Each with whether a batch has passed it over.
+    scans: HashMap<*const Scan, bool>,
+    /// How often a scan has run that was passed over.
+    pub(super) misses: usize,
+}
+
+impl Idle {
+    pub(super) fn note_fetch(&mut self, scan: &Scan) {
+        self.scans.insert(scan, false);
+    }
+
+    pub(super) fn note_run(&mut self, scan: &Scan) {
+        self.misses += usize::from(self.scans.remove(&ptr::from_ref(scan)) == Some(true));
+    }
+
+    pub(super) fn forget(&mut self, scan: &Scan) {
+        self.scans.remove(&ptr::from_ref(scan));
+    }
+
+    /// Returns whether a batch should do without the pairs of a scan.
+    pub(super) fn passes_over(&mut self, scan: &Scan) -> bool {
+        self.scans.get_mut(&ptr::from_ref(scan)).map(|it| *it = true).is_some()
+    }
+}
+
 impl Fetched {
     /// Returns the number of scanned pairs, and that of the keys and ranges that were asked for.
     pub(super) fn counts(&self) -> (usize, usize) {

@@ -30,6 +30,9 @@ impl<'a> Executor<'a> {
         if self.is_rehearsing && (scan.source.is_locking || !self.has_fetched(scan)) {
             self.end_rehearsal()?;
         }
+        if !self.is_rehearsing {
+            self.idle.note_run(scan);
+        }
         self.txn()?.will_read(&scan.source.table)?;
         self.note_scan(scan.source.table.id);
         let certain = scan.bounds_before_subquery();

@@ -163,6 +163,37 @@ fn a_correlated_list_may_include_the_outer_row() {
 }
 
 #[test]
+fn a_subquery_that_no_row_needs_is_not_fetched_again_and_again() {
+    let mut shop = Shop::new(Options::default());
+    // Each user has too many orders for a rehearsal, so each run of the outer subquery has batches of its own.
+    let query = |condition: &str| {
+        format!(
+            "SELECT SUM((SELECT SUM(IF({condition}, (SELECT total FROM orders p WHERE p.id > o.id AND p.id < o.id + 2), 0)) \
+             FROM orders o WHERE o.id BETWEEN u.id AND u.id + 99)) FROM users u WHERE id <= 50"
+        )
+    };
+    let (_, plain_reads, _) = shop.measure(
+        &query("FALSE").replace("WHERE p.id > o.id AND p.id < o.id + 2", "WHERE p.id = 1"),
+    );
+    let (result, reads, _) = shop.measure(&query("o.total < 0"));
+    assert!(
+        result == "0" && reads <= plain_reads + 5,
+        "{result} in {reads} reads, against {plain_reads}"
+    );
+}
+
+#[test]
+fn a_subquery_that_only_later_rows_need_is_fetched_from_the_first_of_them() {
+    let mut shop = Shop::new(Options::default());
+    let (result, reads, _) = shop.measure(
+        "SELECT SUM(IF(id > 700, (SELECT total FROM orders p WHERE p.id > o.id AND p.id < o.id + 2), 0)) \
+         FROM orders o WHERE id <= 1000",
+    );
+    assert_eq!(result, (702..=1001).sum::<i32>().to_string());
+    assert!(reads <= 15, "{reads}");
+}
+
+#[test]
 fn an_update_fetches_the_subqueries_within_its_subqueries() {
     let mut shop = Shop::new(Options::default());
     let (result, reads, _) = shop.measure(&format!(
