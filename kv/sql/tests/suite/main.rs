@@ -18,6 +18,7 @@ mod lists;
 mod load;
 mod named_locks;
 mod nesting;
+mod plain_way;
 mod plan_cache;
 mod plans;
 mod protocol;
