@@ -45,9 +45,7 @@ impl Clauses {
             self.order.iter().map(|it| &it.expr).filter(|_| !is_grouped || !self.group.is_empty());
         if is_grouped {
             let grouping = Grouping::of_groups(join, &self.group);
-            let windowed = windows.iter().flat_map(|it| {
-                it.arguments.iter().chain(&it.partition).chain(it.order.iter().map(|it| &it.expr))
-            });
+            let windowed = windows.iter().flat_map(|it| it.exprs());
             shown
                 .iter()
                 .chain(&self.having)

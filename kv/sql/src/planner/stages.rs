@@ -176,14 +176,11 @@ impl Stages {
 
     /// Returns the expressions of all stages after the join.
     fn exprs(&self) -> impl Iterator<Item = &Expr> {
-        let aggregates = self.aggregates.iter().map(|it| (&it.arguments, &it.order));
-        let calls = aggregates.chain(self.windows.iter().map(|it| (&it.arguments, &it.order)));
-        let orders = calls.clone().flat_map(|it| it.1).chain(&self.order).map(|it| &it.expr);
-        let arguments = calls.flat_map(|it| it.0);
-        let partitions = self.windows.iter().flat_map(|it| &it.partition);
+        let aggregates = self.aggregates.iter().flat_map(AggregateCall::exprs);
+        let calls = aggregates.chain(self.windows.iter().flat_map(WindowCall::exprs));
         let computed = self.early.iter().chain(&self.computed).map(|it| &it.1);
         let own = self.group.iter().chain(&self.having).chain(computed);
-        own.chain(orders).chain(arguments).chain(partitions)
+        own.chain(self.order.iter().map(|it| &it.expr)).chain(calls)
     }
 }
 
