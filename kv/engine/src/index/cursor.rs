@@ -73,6 +73,14 @@ impl<V: Clone, K: AsRef<[u8]>> Cursor<V, K> {
 
     /// Calls `read` with the next key, its sequence number and its value.
     pub(crate) fn next<R>(&mut self, read: impl FnOnce(&[u8], u64, &V) -> R) -> Option<R> {
+        self.next_beside(|_, key, seq, value| read(key, seq, value))
+    }
+
+    /// The same for a reader that also gets the cursor, which is past that key.
+    pub(crate) fn next_beside<R>(
+        &mut self,
+        read: impl FnOnce(&Self, &[u8], u64, &V) -> R,
+    ) -> Option<R> {
         while !self.done {
             let Some(at) = self.step() else {
                 self.done = !self.turn();
@@ -84,7 +92,7 @@ impl<V: Clone, K: AsRef<[u8]>> Cursor<V, K> {
                 break;
             }
             if let Some((seq, value)) = self.leaf.value(at) {
-                return Some(read(key, seq, value));
+                return Some(read(self, key, seq, value));
             }
         }
         None
@@ -112,22 +120,39 @@ impl<V: Clone, K: AsRef<[u8]>> Cursor<V, K> {
         }
     }
 
-    /// Goes to the next leaf, if there is one.
+    /// Whether the range ends in this leaf, by the bounds in the pages above it. The following leaves cannot tell that as long
+    /// as they are empty, and a large delete leaves thousands of those until they are purged.
+    fn is_last_leaf(&self) -> bool {
+        match self.direction {
+            Direction::Forward => {
+                let high = self.page.high(self.place).or_else(|| self.root.high(self.chunk));
+                high.is_none_or(|it| self.is_beyond(it))
+            }
+            Direction::Backward => {
+                let low = self.page.low(self.place).or_else(|| self.root.low(self.chunk));
+                low.is_none_or(|it| it <= self.start.as_ref())
+            }
+        }
+    }
+
+    /// Goes to the next leaf, if the range has one.
     fn turn(&mut self) -> bool {
+        if self.is_last_leaf() {
+            return false;
+        }
         match self.direction {
             Direction::Forward if self.place + 1 < self.page.len() => self.place += 1,
-            Direction::Forward if self.chunk + 1 < self.root.len() => {
+            Direction::Forward => {
                 self.chunk += 1;
                 self.page = self.root.child(self.chunk).page.load_full();
                 self.place = 0;
             }
             Direction::Backward if self.place > 0 => self.place -= 1,
-            Direction::Backward if self.chunk > 0 => {
+            Direction::Backward => {
                 self.chunk -= 1;
                 self.page = self.root.child(self.chunk).page.load_full();
                 self.place = self.page.len() - 1;
             }
-            _ => return false,
         }
         self.leaf = Rows::new(self.page.child(self.place).load_full(), self.seq);
         let last;
@@ -137,5 +162,30 @@ impl<V: Clone, K: AsRef<[u8]>> Cursor<V, K> {
         };
         self.is_inside = last < self.leaf.len() && !self.is_beyond(self.leaf.key(last));
         true
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::index::{Change, Index};
+    use crate::{Cf, Range};
+
+    #[test]
+    fn a_short_range_among_removed_keys_ends_in_its_own_leaves() {
+        let (index, keys) = (Index::new(), Vec::from_iter((0..20_000_u32).map(u32::to_be_bytes)));
+        let changes = Vec::from_iter(keys.iter().map(|key| Change { key, value: Some(()) }));
+        let mut writer = index.write();
+        writer.apply(Cf::Lock, &changes, 1, |_, _, _| {});
+        writer.delete_range(Cf::Lock, &Range::all(), 2, |_, _, _| {});
+        writer.publish(2);
+        for keys in keys.windows(4) {
+            let over = |way| index.cursor_within(Cf::Lock, 2, &keys[0][..]..&keys[3][..], way);
+            let [mut forward, mut backward] = [Direction::Forward, Direction::Backward].map(over);
+            let place = |it: &Cursor<(), &[u8]>| (it.chunk, it.place);
+            let own = place(&forward)..=place(&backward);
+            assert!(forward.next(|_, _, ()| ()).or(backward.next(|_, _, ()| ())).is_none());
+            assert!(own.contains(&place(&forward)) && own.contains(&place(&backward)), "{keys:?}");
+        }
     }
 }

@@ -88,8 +88,13 @@ impl<T> Fan<T> {
         if self.len() == 1 { 0 } else { self.lows.floor(key) }
     }
 
+    /// The lowest key that the child at `i` can hold, as far as this page knows.
+    pub(super) fn low(&self, i: usize) -> Option<&[u8]> {
+        (i > 0).then(|| self.lows.get(i))
+    }
+
     /// The first key that the child at `i` cannot hold, as far as this page knows.
-    fn high(&self, i: usize) -> Option<&[u8]> {
+    pub(super) fn high(&self, i: usize) -> Option<&[u8]> {
         (i + 1 < self.len()).then(|| self.lows.get(i + 1))
     }
 }
