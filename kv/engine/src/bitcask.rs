@@ -566,9 +566,10 @@ impl View for BitcaskView {
         let (shared, mut count) = (&*self.shared, 0);
         Box::new(std::iter::from_fn(move || {
             count += 1;
-            cursor.next(|key, seq, location| {
+            cursor.next_beside(|rest, key, seq, location| {
                 let is_long = count > CACHED_PAIRS_MAX;
-                let read = is_long.then(|| ahead.value(&shared.segments, key, seq, *location));
+                let read =
+                    is_long.then(|| ahead.value(&shared.segments, rest, key, seq, *location));
                 let value = match read.flatten() {
                     Some(value) => Bytes::copy_from_slice(value),
                     None => shared.read_nowait(key, Some((seq, *location)))?.present()?,
@@ -625,14 +626,14 @@ impl View for BitcaskView {
         let mut look_ahead = LookAhead::default();
         loop {
             // Returns whether the walk goes on, or else the key if it needs the disk.
-            let visit = |key: &[u8], seq, location: &Location| {
+            let visit = |rest: &_, key: &[u8], seq, location: &Location| {
                 if visitor.skips(key) {
                     return Ok(true);
                 }
                 if let Some(prefix) = location.prefix.filter(|_| needs_prefixes_only) {
                     return Ok(visitor.visit(key, &prefix));
                 }
-                if let Some(value) = ahead.value(&self.shared.segments, key, seq, *location) {
+                if let Some(value) = ahead.value(&self.shared.segments, rest, key, seq, *location) {
                     return Ok(visitor.visit(key, value));
                 }
                 match self.shared.read_nowait(key, Some((seq, *location))) {
@@ -641,7 +642,7 @@ impl View for BitcaskView {
                 }
             };
             look_ahead.step();
-            let goes_on = match cursor.next(visit) {
+            let goes_on = match cursor.next_beside(visit) {
                 None => false,
                 Some(Ok(goes_on)) => goes_on,
                 Some(Err(_)) if !may_block => return Ok(false),

@@ -5,15 +5,17 @@
 //! cache, so a long scan evicts nothing.
 //!
 //! Rows that arrived in another order than that of their keys often lie in pairs. So after each window that served few
-//! records, the next one needs a longer run of neighbours.
+//! records, the next one needs a longer run of neighbours. A window ends with the walk's range, if that is near.
 
 use std::num::NonZeroU32;
+use std::ops::Range;
 
 use arc_swap::ArcSwap;
 
 use super::frame::{Record, Salt, record_len};
 use super::location::Location;
 use super::segment::Segments;
+use crate::index::Cursor;
 
 /// Sizes of the first and the largest window in bytes. A window doubles if the one before has served many records.
 const WINDOW_BYTES_MIN: u64 = 16 << 10;
@@ -24,6 +26,9 @@ const NEAR_BYTES: u32 = 2 << 10;
 
 /// Number of records from which a window has been worth its read.
 const SERVED_MIN: usize = 8;
+
+/// Number of keys within which the end of a range is looked for.
+const SURVEYED_MAX: usize = 64;
 
 /// The window of one walk.
 pub(super) struct ReadAhead {
@@ -53,9 +58,11 @@ impl ReadAhead {
     }
 
     /// Returns the verified value of a record. `None` means that it must be read alone, which also reports any error.
+    /// `rest` has the keys that follow.
     pub(super) fn value(
         &mut self,
         segments: &ArcSwap<Segments>,
+        rest: &Cursor<Location>,
         key: &[u8],
         seq: u64,
         location: Location,
@@ -69,7 +76,7 @@ impl ReadAhead {
             let previous = neighbour.filter(|_| self.run >= self.run_min)?;
             let was_wasted = self.start.is_some() && self.served < SERVED_MIN / 2;
             self.run_min = if was_wasted { SERVED_MIN.min(self.run_min + 1) } else { 1 };
-            self.read(segments, location, len, previous.offset > location.offset)?;
+            self.read(segments, rest, location, len, previous.offset > location.offset)?;
         }
         let (at, salt) = self.position(location, len)?;
         let record = Record::parse(&self.bytes[at..at + len as usize], salt, seq).ok()?;
@@ -88,6 +95,7 @@ impl ReadAhead {
     fn read(
         &mut self,
         segments: &ArcSwap<Segments>,
+        rest: &Cursor<Location>,
         location: Location,
         len: u64,
         is_backward: bool,
@@ -96,10 +104,13 @@ impl ReadAhead {
         let size = Some(grown.clamp(WINDOW_BYTES_MIN, WINDOW_BYTES_MAX)).filter(|it| len <= *it)?;
         let (segments, offset) = (segments.load(), u64::from(location.offset));
         let segment = segments.get(location.segment)?;
-        let (start, end) = match is_backward {
-            true => ((offset + len).saturating_sub(size), offset + len),
-            false => (offset, (offset + size).min(segment.len()).max(offset + len)),
+        let window = match is_backward {
+            true => (offset + len).saturating_sub(size)..offset + len,
+            false => offset..(offset + size).min(segment.len()).max(offset + len),
         };
+        let needed =
+            (size < WINDOW_BYTES_MAX).then(|| extent(rest.clone(), location, len, &window));
+        let Range { start, end } = needed.flatten().unwrap_or(window);
         (self.start, self.served) = (None, 0);
         self.bytes.resize((end - start) as usize, 0);
         if self.may_block {
@@ -111,4 +122,25 @@ impl ReadAhead {
         self.start = Some((location.segment, segment.salt, start));
         Some(())
     }
+}
+
+/// Returns the part of a window that holds a record of `len` bytes and all that follow it, if those are few.
+fn extent(
+    mut rest: Cursor<Location>,
+    first: Location,
+    len: u64,
+    window: &Range<u64>,
+) -> Option<Range<u64>> {
+    let mut extent = u64::from(first.offset)..u64::from(first.offset) + len;
+    for _ in 0..SURVEYED_MAX {
+        let Some((it, len)) = rest.next(|key, _, it| (*it, record_len(key.len(), it.value_len)))
+        else {
+            return Some(extent);
+        };
+        extent = extent.start.min(it.offset.into())..extent.end.max(u64::from(it.offset) + len);
+        if it.segment != first.segment || extent.start < window.start || extent.end > window.end {
+            break;
+        }
+    }
+    None
 }
