@@ -8,7 +8,7 @@ use std::ops::Range;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use bytes::{Bytes, BytesMut};
-use proto::txn::keys::decode_key;
+use proto::txn::keys::decode_key_into;
 use proto::txn::pushdown::Reducer;
 
 use crate::evaluator::Evaluator;
@@ -152,17 +152,20 @@ struct Output {
 impl Output {
     /// Returns the parts of a pair that a program asks for. A damaged row stays whole, for the server to report.
     fn pair(&mut self, program: &Program, key: &[u8], value: &[u8]) -> (Bytes, Bytes) {
-        let key = program.has_keys.then(|| decode_key(key)).flatten().unwrap_or_default().0;
         self.row.clear();
         let projected =
             program.outputs.as_ref().and_then(|it| row::project(value, it, &mut self.row));
         let row = projected.map_or(value, |()| &self.row);
-        if self.block.capacity() < row.len() {
+        let bytes_max = row.len() + if program.has_keys { key.len() } else { 0 };
+        if self.block.capacity() < bytes_max {
             self.block_bytes = (4 * self.block_bytes).clamp(512, 16 << 10);
-            self.block = BytesMut::with_capacity(row.len().max(self.block_bytes));
+            self.block = BytesMut::with_capacity(bytes_max.max(self.block_bytes));
         }
+        let key = program
+            .has_keys
+            .then(|| decode_key_into(key, &mut self.block).and(Some(self.block.split())));
         self.block.extend_from_slice(row);
-        (key, self.block.split().freeze())
+        (key.flatten().map_or_default(BytesMut::freeze), self.block.split().freeze())
     }
 }
 

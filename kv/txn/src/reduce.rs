@@ -75,14 +75,14 @@ pub fn reduce(
         let range = range_of(start, end.as_deref());
         let long_values = LongValues::new(view, range.clone(), direction);
         let mut pass = Pass::new(view, reducer, long_values, point.ts, records_left);
-        pass.run(range, direction)?;
+        pass.run(&range, direction)?;
         records_left = pass.records_left.saturating_sub(RECORDS_PER_RANGE);
         let last = pass.last.as_deref().map(user_key).transpose()?;
         next = last.map(|key| if *reverse { key } else { [&key, &[0][..]].concat().into() });
         let covered = match &next {
             Some(next) if *reverse => range_of(next, end.as_deref()),
             Some(next) => range_of(start, Some(next)),
-            None => range_of(start, end.as_deref()),
+            None => range,
         };
         if !add_blocking_locks(view, covered, point, &mut locks)? {
             return Ok(None);
@@ -151,14 +151,14 @@ impl<'a> Pass<'a> {
         }
     }
 
-    fn run(&mut self, range: Range, direction: Direction) -> engine::Result<()> {
+    fn run(&mut self, range: &Range, direction: Direction) -> engine::Result<()> {
         self.walk(range.clone(), direction)?;
         while take(&mut self.seeks) {
             if !self.is_settled {
                 let deciding = deciding(self.view, &self.run.key, self.ts)?;
                 self.pending = deciding.map_or_else(Vec::new, |(_, record)| record.to_vec());
             }
-            self.walk(self.run.beyond(&range, direction), direction)?;
+            self.walk(self.run.beyond(range, direction), direction)?;
         }
         match self.last {
             None => self.settle_pending().map(|_| self.last = None),

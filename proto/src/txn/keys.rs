@@ -88,8 +88,14 @@ fn write_key(user_key: &[u8], out: &mut [u8]) {
 /// Decodes an engine's key to the user's key and what follows it; `None` if it is not valid.
 #[must_use]
 pub fn decode_key(key: &[u8]) -> Option<(Bytes, &[u8])> {
-    let (&TXN, mut rest) = key.split_first()? else { return None };
     let mut user_key = BytesMut::with_capacity(key.len());
+    decode_key_into(key, &mut user_key).map(|rest| (user_key.freeze(), rest))
+}
+
+/// Appends the user's key of an engine's key to a buffer, and returns what follows it. `None` if it is not valid; the
+/// buffer may then have a part of it.
+pub fn decode_key_into<'k>(key: &'k [u8], user_key: &mut BytesMut) -> Option<&'k [u8]> {
+    let (&TXN, mut rest) = key.split_first()? else { return None };
     loop {
         let (group, after) = rest.split_first_chunk::<GROUP_BYTES>()?;
         let (&marker, after) = after.split_first()?;
@@ -101,7 +107,7 @@ pub fn decode_key(key: &[u8]) -> Option<(Bytes, &[u8])> {
         let padding = usize::from(MORE - marker);
         let (last, zeros) = group.split_at(GROUP_BYTES.checked_sub(padding)?);
         user_key.put_slice(last);
-        return zeros.iter().all(|byte| *byte == 0).then(|| (user_key.freeze(), rest));
+        return zeros.iter().all(|byte| *byte == 0).then_some(rest);
     }
 }
 
