@@ -2,6 +2,7 @@
 
 pub mod charset;
 mod collation;
+mod decimal;
 pub mod double;
 pub mod json;
 pub mod notation;
@@ -22,7 +23,7 @@ use std::cmp::Ordering;
 use std::fmt;
 use std::sync::Arc;
 
-use bigdecimal::{BigDecimal, RoundingMode, ToPrimitive, Zero};
+use bigdecimal::BigDecimal;
 use bytes::Bytes;
 use chrono::{NaiveDate, NaiveDateTime};
 use serde::{Deserialize, Serialize};
@@ -30,6 +31,7 @@ use serde::{Deserialize, Serialize};
 pub use charset::Charset;
 pub use collation::Collation;
 pub use context::{Context, truncated};
+pub use decimal::Decimal;
 use json::{Document, Json};
 use notation::Reading;
 pub(crate) use primitive::from_primitives;
@@ -50,7 +52,7 @@ pub enum Value {
     /// An integer from `i64::MIN` to `u64::MAX`.
     Int(i128),
     /// An exact number.
-    Decimal(Arc<BigDecimal>),
+    Decimal(Decimal),
     /// A finite floating-point number.
     Double(f64),
     /// Characters.
@@ -137,8 +139,7 @@ impl Value {
             Value::DateTime(_, 1..) => Type::DateTime(0).cast(self.clone()).to_int(),
             Value::Time(_, 1..) => Type::Time(0).cast(self.clone()).to_int(),
             other => {
-                let rounded = other.to_decimal().with_scale_round(0, RoundingMode::HalfUp);
-                rounded.to_i128().unwrap_or_else(|| other.to_double() as i128)
+                other.to_decimal().rounded(0).to_int().unwrap_or_else(|| other.to_double() as i128)
             }
         }
     }
@@ -152,15 +153,17 @@ impl Value {
         match self {
             Value::Int(int) => *int as f64,
             Value::Double(double) => *double,
+            Value::Decimal(decimal) => decimal.to_double(),
             other => number::parse_double(&other.digits()),
         }
     }
 
-    pub fn to_decimal(&self) -> Cow<'_, BigDecimal> {
+    #[inline]
+    pub fn to_decimal(&self) -> Decimal {
         match self {
-            Value::Int(int) => Cow::Owned((*int).into()),
-            Value::Decimal(decimal) => Cow::Borrowed(decimal),
-            other => Cow::Owned(number::parse_decimal(&other.digits())),
+            Value::Int(int) => (*int).into(),
+            Value::Decimal(decimal) => decimal.clone(),
+            other => number::parse_decimal(&other.digits()).into(),
         }
     }
 
@@ -250,7 +253,7 @@ impl Value {
             }
             Value::Text(..) | Value::Bytes(_) => notation::time(&self.to_text()),
             number if number.is_number() && number.to_double().abs() < 1e10 => {
-                notation::time(&number.to_decimal().to_plain_string())
+                notation::time(&number.to_decimal().to_string())
                     .filter(|it| it.value.abs() < time::TIME_MAX + time::SECOND)
             }
             other => other
@@ -280,6 +283,8 @@ impl Value {
         Some(match (self, other) {
             (Null, _) | (_, Null) => return None,
             (Int(a), Int(b)) => a.cmp(b),
+            (Date(a), Date(b)) => a.cmp(b),
+            (Value::Decimal(a), Value::Decimal(b)) => a.cmp(b),
             (Value::Json(_), _) | (_, Value::Json(_)) => {
                 Json::of(self).ok()?.compare(&Json::of(other).ok()?)
             }
@@ -308,7 +313,7 @@ impl Value {
                 Value::Text(text, _) => text.len(),
                 Value::Bytes(bytes) => bytes.len(),
                 Value::Json(document) => document.stored().len(),
-                Value::Decimal(_) => size_of::<BigDecimal>(),
+                Value::Decimal(decimal) => decimal.heap_bytes(),
                 _ => 0,
             }
     }
@@ -334,7 +339,7 @@ impl fmt::Display for Value {
         match self {
             Value::Null => f.write_str("NULL"),
             Value::Int(int) => write!(f, "{int}"),
-            Value::Decimal(decimal) => decimal.write_plain_string(f),
+            Value::Decimal(decimal) => decimal.fmt(f),
             Value::Double(double) => f.write_str(&double::shortest(*double)),
             Value::Text(..) | Value::Bytes(_) | Value::Json(_) => f.write_str(&self.to_text()),
             Value::Date(_) if self.is_zero_date() => f.write_str("0000-00-00"),
@@ -349,6 +354,12 @@ impl fmt::Display for Value {
             }
             Value::Time(micros, digits) => time::write(f, *micros, *digits),
         }
+    }
+}
+
+impl From<Decimal> for Value {
+    fn from(decimal: Decimal) -> Value {
+        Value::Decimal(decimal)
     }
 }
 

@@ -32,6 +32,19 @@ pub trait Evaluator<F, S>: Sized {
         }
     }
 
+    /// Passes the value of an expression to `read`, without a copy if it can be [lent](Evaluator::peek).
+    #[inline]
+    fn with_value<T>(
+        &mut self,
+        expr: &Expr<F, S>,
+        read: impl FnOnce(&Value) -> T,
+    ) -> Result<T, Self::Error> {
+        match self.peek(expr) {
+            Some(value) => Ok(read(value)),
+            None => self.eval(expr).map(|it| read(&it)),
+        }
+    }
+
     /// Returns the value of a `?`.
     fn parameter(&self, at: usize) -> Value;
 
@@ -69,12 +82,14 @@ pub trait Evaluator<F, S>: Sized {
                 if left.is_null() && *operator == Arithmetic::IntegerDivide {
                     return Ok(left);
                 }
-                match arithmetic::apply(*operator, &left, &self.eval(&pair[1])?, ty) {
+                match self.with_value(&pair[1], |it| arithmetic::apply(*operator, &left, it, ty))? {
                     Err(error) if error.kind == Kind::DivisionByZero => (Value::Null, Some(error)),
                     result => (result?, None),
                 }
             }
-            Expr::In(operand, values) => return Ok(is_among(&self.eval(operand)?, values)),
+            Expr::In(operand, values) => {
+                return self.with_value(operand, |it| is_among(it, values));
+            }
             Expr::Case(parts, ty) => {
                 let mut rest = &parts[..];
                 while let [condition, result, others @ ..] = rest {

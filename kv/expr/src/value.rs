@@ -112,7 +112,7 @@ impl From<&Value> for datum::Value {
         match value {
             Value::Null => Self::Null,
             Value::Int(int) => Self::Int(*int),
-            Value::Decimal(decimal) => Self::Decimal(decimal.clone()),
+            Value::Decimal(decimal) => BigDecimal::clone(decimal).into(),
             Value::Double(double) => Self::Double(*double),
             Value::Text(text, collation) => Self::Text(text.clone(), (*collation).into()),
             Value::Bytes(bytes) => Self::Bytes(bytes.clone()),
@@ -139,7 +139,7 @@ impl datum::Value {
         match self {
             Self::Null => Value::Null,
             Self::Int(int) => Value::Int(*int),
-            Self::Decimal(decimal) => Value::Decimal(decimal.clone()),
+            Self::Decimal(decimal) => decimal.to_big().into_owned().into(),
             Self::Double(double) => Value::Double(*double),
             Self::Text(text, collation) => Value::Text(text.clone(), collation.to_public()),
             Self::Bytes(bytes) => Value::Bytes(bytes.clone()),

@@ -123,7 +123,7 @@ fn read_decimal(value: &Value) -> (Value, Option<Error>) {
             "" => Some(error!(InvalidValue, "Incorrect DECIMAL value: '{text:.128}'")),
             digits => (digits != text.trim()).then(|| truncated("DECIMAL", value)),
         });
-    (value.to_decimal().into_owned().into(), loss)
+    (value.to_decimal().into(), loss)
 }
 
 /// Returns MySQL's message for a value that a type cannot hold.

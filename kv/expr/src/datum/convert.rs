@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 use std::collections::BTreeSet;
 
-use bigdecimal::{BigDecimal, RoundingMode, Signed};
+use bigdecimal::BigDecimal;
 use chrono::Datelike;
 
 use super::json::Json;
@@ -158,8 +158,8 @@ fn to_json(value: Value) -> Option<Value> {
 }
 
 fn to_decimal(value: &Value, precision: u8, scale: u8) -> (Value, bool) {
-    let rounded = value.to_decimal().with_scale_round(scale.into(), RoundingMode::HalfUp);
-    if rounded.digits() <= precision.into() {
+    let rounded = value.to_decimal().rounded(scale.into());
+    if rounded.magnitude() + rounded.scale() <= precision.into() {
         return (rounded.into(), true);
     }
     let nines = bigdecimal::num_bigint::BigInt::from(10).pow(precision.into()) - 1_u8;
@@ -229,7 +229,7 @@ fn to_set(words: &Words, value: &Value) -> Converted {
     let named: Vec<Option<usize>> =
         text.split_terminator(',').map(|word| find(words, word)).collect();
     let mask = match value.is_number() {
-        true => Some(Value::from(value.to_decimal().with_scale(0)).to_int() as u64),
+        true => Some(Value::from(value.to_decimal().truncated(0)).to_int() as u64),
         false => text.trim_start().parse::<u64>().ok().filter(|_| named.contains(&None)),
     };
     let (chosen, is_lossy): (BTreeSet<usize>, _) = match mask {

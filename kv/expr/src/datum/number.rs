@@ -57,33 +57,11 @@ pub(super) fn parse_integer(text: &str) -> (i128, bool) {
     (clamped, clamped == int && !unsigned.is_empty() && digits.count() == unsigned.len())
 }
 
-/// Parses a plain decimal whose digits fit in a machine word, as nearly all stored ones do.
-fn parse_short_decimal(text: &str) -> Option<BigDecimal> {
-    let (sign, unsigned) = text.strip_prefix('-').map_or((1, text), |it| (-1, it));
-    let (mut digits, mut scale) = (0_i64, None);
-    for (at, byte) in unsigned.bytes().enumerate() {
-        match byte {
-            b'0'..=b'9' if at < 18 => digits = 10 * digits + i64::from(byte - b'0'),
-            b'.' if scale.is_none() => scale = Some(unsigned.len() - at - 1),
-            _ => return None,
-        }
-    }
-    Some(BigDecimal::new((sign * digits).into(), scale.unwrap_or(0) as i64))
-}
-
 pub fn parse_decimal(text: &str) -> BigDecimal {
-    if let Some(decimal) = parse_short_decimal(text) {
-        return decimal;
-    }
     let text = prefix(text);
     // Going through a double bounds the digits, and with them the cost of arithmetic.
     let is_exact = text.len() <= 2 * usize::from(PRECISION_MAX) && !text.contains(['e', 'E']);
     if is_exact { text.parse() } else { parse_double(text).to_string().parse() }.unwrap_or_default()
-}
-
-/// Returns the number of digits before the point; it is negative if zeros follow the point.
-pub fn magnitude(decimal: &BigDecimal) -> i64 {
-    decimal.digits() as i64 - decimal.fractional_digit_count()
 }
 
 /// Returns the double with the shortest notation that is the same `FLOAT`: 0.1 for 0.10000000149.
@@ -94,27 +72,4 @@ pub fn shortest_float(float: f64) -> f64 {
 /// Returns a `FLOAT` with the six digits that MySQL prints.
 pub fn printed_float(float: f64) -> f64 {
     parse_double(&format!("{:.5e}", f64::from(float as f32)))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_decimal_keeps_its_digits_and_its_scale_at_any_length() {
-        for text in [
-            "0",
-            "-0.050",
-            "12.",
-            "999999999999999999",
-            "-9999999999999999999",
-            "99999999999999999.99",
-        ] {
-            assert_eq!(parse_decimal(text).to_plain_string(), text.trim_end_matches('.'));
-        }
-        assert_eq!(
-            ["", "-", ".", "1.2.3"].map(|it| parse_decimal(it).to_plain_string()),
-            ["0", "0", "0", "1.2"]
-        );
-    }
 }

@@ -48,7 +48,8 @@ impl From<Value> for Packed {
             Value::Int(int) => i64::try_from(int)
                 .map_or(Packed::Large((int >> 64) as i64, int as u64), Packed::Int),
             Value::Decimal(decimal) => {
-                let (digits, scale) = decimal.as_bigint_and_scale();
+                let big = decimal.to_big();
+                let (digits, scale) = big.as_bigint_and_scale();
                 Packed::Decimal(digits.to_signed_bytes_le().into(), scale)
             }
             Value::Double(double) => Packed::Double(double),

@@ -23,7 +23,7 @@ macro_rules! from_primitives {
 
         impl From<BigDecimal> for Value {
             fn from(decimal: BigDecimal) -> Value {
-                Value::Decimal(Arc::new(decimal))
+                Value::Decimal(decimal.into())
             }
         }
 

@@ -146,7 +146,7 @@ impl Type {
             Value::Null => Type::Null,
             Value::Int(int) if *int > i64::MAX.into() => Type::UNSIGNED,
             Value::Int(_) => Type::INT,
-            Value::Decimal(decimal) => Type::decimal(decimal.fractional_digit_count()),
+            Value::Decimal(decimal) => Type::decimal(decimal.scale()),
             Value::Double(_) => Type::Double,
             Value::Text(_, collation) => Type::Text(Length::ANY, *collation),
             Value::Bytes(_) => Type::BYTES,

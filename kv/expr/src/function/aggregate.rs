@@ -146,13 +146,18 @@ impl Accumulator {
         Ok(())
     }
 
-    /// Adds a value if that only changes an integer, which is far cheaper than [`Accumulator::add`]. Returns whether it did.
+    /// Adds a value if that only changes a number that stays short, which is far cheaper than [`Accumulator::add`]. Returns whether it did.
     #[inline]
-    pub(crate) fn add_simply(&mut self, function: &Aggregate, value: &Value) -> bool {
+    pub fn add_simply(&mut self, function: &Aggregate, value: &Value) -> bool {
         match (function, &mut self.value, value) {
             (.., Value::Null) => return true,
             (Aggregate::Count, ..) => {}
-            (Aggregate::Sum, Value::Int(sum), Value::Int(int)) => *sum += int,
+            (Aggregate::Sum | Aggregate::Average, Value::Int(sum), Value::Int(int)) => *sum += int,
+            (Aggregate::Sum | Aggregate::Average, Value::Decimal(sum), Value::Decimal(other))
+                if let Some(total) = sum.short_sum(other) =>
+            {
+                *sum = total
+            }
             _ => return false,
         }
         self.count += 1;

@@ -1,9 +1,7 @@
 //! The arithmetic operators. Integers and decimals are exact, and overflow is an error.
 
-use bigdecimal::{BigDecimal, ToPrimitive};
-
-use crate::datum::number::{PRECISION_MAX, magnitude};
-use crate::datum::{Type, Value};
+use crate::datum::number::PRECISION_MAX;
+use crate::datum::{Decimal, Type, Value};
 use crate::error::{Result, bail, error};
 use crate::operator::Arithmetic::{
     self, Add, Divide, IntegerDivide, Multiply, Remainder, Subtract,
@@ -44,12 +42,12 @@ pub fn apply(operator: Arithmetic, left: &Value, right: &Value, ty: &Type) -> Re
         (Some(range), Value::Int(a), Value::Int(b)) => {
             integer(operator, *a, *b).filter(|it| range.contains(it)).map(Value::Int)
         }
-        (Some(range), ..) => exact().to_i128().filter(|it| range.contains(it)).map(Value::Int),
+        (Some(range), ..) => exact().to_int().filter(|it| range.contains(it)).map(Value::Int),
         _ if *ty == Type::Double => Some(double(operator, left.to_double(), right.to_double()))
             .filter(|it| it.is_finite())
             .map(Value::Double),
         _ => Some(exact())
-            .filter(|it| magnitude(it) + i64::from(ty.scale()) <= PRECISION_MAX.into())
+            .filter(|it| it.magnitude() + i64::from(ty.scale()) <= PRECISION_MAX.into())
             .map(Value::from),
     };
     result.ok_or_else(|| {
@@ -77,31 +75,22 @@ fn double(operator: Arithmetic, a: f64, b: f64) -> f64 {
     }
 }
 
-fn decimal(operator: Arithmetic, a: &BigDecimal, b: &BigDecimal) -> BigDecimal {
-    let scales =
-        (a.fractional_digit_count() + b.fractional_digit_count()).clamp(0, WORKING_SCALE_MAX);
+fn decimal(operator: Arithmetic, a: &Decimal, b: &Decimal) -> Decimal {
+    let scales = (a.scale() + b.scale()).clamp(0, WORKING_SCALE_MAX);
     match operator {
         Add => a + b,
         Subtract => a - b,
-        Multiply => (a * b).with_scale(scales),
+        Multiply => (a * b).truncated(scales),
         Divide => {
             // MySQL computes in words of nine digits, and pads each operand to whole words.
             let padded = |digits: i64| (digits.max(0) + 8) / 9 * 9;
-            let operands = padded(a.fractional_digit_count()) + padded(b.fractional_digit_count());
-            quotient(
-                a,
+            let operands = padded(a.scale()) + padded(b.scale());
+            a.quotient(
                 b,
                 padded(scales + i64::from(DIVISION_DIGITS)).max(operands.min(WORKING_SCALE_MAX)),
             )
         }
-        IntegerDivide => quotient(a, b, 0),
-        Remainder => a % b,
+        IntegerDivide => a.quotient(b, 0),
+        Remainder => (&*a.to_big() % &*b.to_big()).into(),
     }
-}
-
-/// Divides, and truncates after `scale` digits.
-fn quotient(a: &BigDecimal, b: &BigDecimal, scale: i64) -> BigDecimal {
-    let (divisor, divisor_scale) = b.as_bigint_and_exponent();
-    let (dividend, _) = a.with_scale(scale + divisor_scale).into_bigint_and_exponent();
-    BigDecimal::new(dividend / divisor, scale)
 }

@@ -52,7 +52,7 @@ pub(super) static ALL: &[Function] = &[
 /// Returns a number in two's complement. A string loses its fraction; other numbers are rounded to a signed integer.
 pub(super) fn bits(value: &Value) -> u64 {
     let int = match value {
-        Value::Text(..) => Value::from(value.to_decimal().with_scale(0)).to_int(),
+        Value::Text(..) => Value::from(value.to_decimal().truncated(0)).to_int(),
         Value::Decimal(_) | Value::Double(_) => value.to_i64().into(),
         other => other.to_int(),
     };

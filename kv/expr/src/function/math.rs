@@ -88,7 +88,7 @@ fn negate(value: &Value) -> Value {
     match value {
         Value::Int(int) => Value::Int(-int),
         Value::Double(double) => Value::Double(-double),
-        other => (-other.to_decimal().into_owned()).into(),
+        other => (-other.to_decimal().to_big().into_owned()).into(),
     }
 }
 
@@ -96,7 +96,7 @@ fn round(arguments: &[Value], mode: RoundingMode) -> Result<Value> {
     let digits = arguments.get(1).map_or(0, Value::to_i64).clamp(-400, 400);
     match &arguments[0] {
         Value::Double(double) => finite("round", round_double(*double, digits, mode)),
-        exact => ok(exact.to_decimal().with_scale_round(digits, mode)),
+        exact => ok(exact.to_decimal().to_big().with_scale_round(digits, mode)),
     }
 }
 
@@ -122,14 +122,15 @@ fn with_commas(value: &Value, scale: i64) -> String {
     let mut text = match value {
         Value::Double(double) => {
             let rounded = Value::Double(round_double(*double, scale, RoundingMode::HalfEven));
-            let digits = rounded.to_decimal().abs().with_scale_round(scale, RoundingMode::HalfEven);
+            let digits =
+                rounded.to_decimal().to_big().abs().with_scale_round(scale, RoundingMode::HalfEven);
             format!(
                 "{}{}",
                 if double.is_sign_negative() { "-" } else { "" },
                 digits.to_plain_string()
             )
         }
-        exact => exact.to_decimal().with_scale_round(scale, RoundingMode::HalfUp).to_plain_string(),
+        exact => exact.to_decimal().rounded(scale).to_string(),
     };
     let (start, end) = (usize::from(text.starts_with('-')), text.find('.').unwrap_or(text.len()));
     (start + 1..=end).rev().step_by(3).skip(1).for_each(|at| text.insert(at, ','));

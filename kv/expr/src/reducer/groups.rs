@@ -4,7 +4,7 @@ use foldhash::{HashMap, HashMapExt};
 
 use super::Numbered;
 use super::inputs::{Inputs, Undecided};
-use crate::datum::{Type, Value, number};
+use crate::datum::{Type, Value};
 use crate::evaluator::Evaluator;
 use crate::function::aggregate::Accumulator;
 use crate::program::{Expr, Fold, encode_group};
@@ -42,13 +42,13 @@ impl<'a> Groups<'a> {
     ) -> Result<(), Undecided> {
         self.key.clear();
         for key in self.keys {
-            match inputs.eval(key)? {
+            inputs.with_value(key, |value| match value {
                 // The server needs the sort key anyway. Only aggregates depend on which rows are combined first.
                 Value::Text(text, _) if self.folds.is_empty() => {
                     put(&mut self.key, 2, text.as_bytes())
                 }
-                value => append(&mut self.key, &value),
-            }
+                value => append(&mut self.key, value),
+            })?;
         }
         for ((fold, expr), argument) in self.folds.iter().zip(&mut self.arguments) {
             // A constant stays from the first row on.
@@ -97,7 +97,7 @@ impl<'a> Groups<'a> {
 fn takes(fold: Fold, value: &Value) -> bool {
     match (fold, value) {
         (Fold::Count, _) | (_, Value::Null | Value::Int(_)) => true,
-        (Fold::Sum, Value::Decimal(decimal)) => number::magnitude(decimal) <= SUMMAND_DIGITS_MAX,
+        (Fold::Sum, Value::Decimal(decimal)) => decimal.magnitude() <= SUMMAND_DIGITS_MAX,
         (Fold::Sum, _) => false,
         _ => value.memory_bytes() <= ARGUMENT_BYTES_MAX,
     }
@@ -108,14 +108,25 @@ fn append(key: &mut Vec<u8>, value: &Value) {
     match value {
         Value::Null => put(key, 0, &[]),
         Value::Int(int) => put(key, 1, &int.to_le_bytes()),
-        Value::Text(text, collation) => put(key, 2, &collation.sort_key(text)),
+        Value::Text(text, collation) => {
+            let start = key.len();
+            put_head(key, 2, 2 * text.len());
+            if !collation.append_ascii_key(text, key) {
+                key.truncate(start);
+                put(key, 2, &collation.sort_key(text));
+            }
+        }
         Value::Json(document) => put(key, 3, document.stored().as_bytes()),
         other => rmp_serde::encode::write(key, other).expect("memory takes all bytes"),
     }
 }
 
 fn put(key: &mut Vec<u8>, tag: u8, bytes: &[u8]) {
-    key.push(tag);
-    key.extend((bytes.len() as u32).to_le_bytes());
+    put_head(key, tag, bytes.len());
     key.extend_from_slice(bytes);
+}
+
+fn put_head(key: &mut Vec<u8>, tag: u8, len: usize) {
+    key.push(tag);
+    key.extend((len as u32).to_le_bytes());
 }

@@ -13,11 +13,12 @@
 //!
 //! No encoded value is a prefix of another one, so values can be concatenated.
 
+use std::io::Write;
+
 use bigdecimal::BigDecimal;
-use bigdecimal::num_bigint::Sign;
 
 use crate::datum::json::Json;
-use crate::datum::{self, number, time};
+use crate::datum::{self, Decimal, number, time};
 use crate::value::{Collation, Value};
 
 pub(super) const NULL: u8 = 0;
@@ -112,7 +113,10 @@ pub fn append(key: &mut Vec<u8>, value: &Value) {
             Ok(int) => put(INT, &ordered(int)),
             Err(_) => put(LARGE_INT, &(*int as u64).to_be_bytes()),
         },
-        Value::Decimal(decimal) => put(DECIMAL, &ordered_decimal(decimal)),
+        Value::Decimal(decimal) => {
+            key.push(DECIMAL);
+            append_decimal(key, &BigDecimal::clone(decimal).into());
+        }
         Value::Double(double) => put(DOUBLE, &ordered_double(*double)),
         Value::Text(text, Collation::Binary) => put(BYTES, &groups(text.as_bytes())),
         Value::Text(text, Collation::Insensitive) => {
@@ -163,6 +167,14 @@ pub(crate) fn append_transient(key: &mut Vec<u8>, datum: &datum::Value) {
             collation.sort_key(text)
         }
         datum::Value::Bytes(bytes) => bytes[..].into(),
+        datum::Value::Int(int) if let Ok(int) = i64::try_from(*int) => {
+            key.push(INT);
+            return key.extend_from_slice(&ordered(int));
+        }
+        datum::Value::Decimal(decimal) => {
+            key.push(DECIMAL);
+            return append_decimal(key, decimal);
+        }
         other => return append(key, &comparable(other)),
     };
     key.reserve(bytes.len() + 16);
@@ -200,9 +212,7 @@ fn append_json(key: &mut Vec<u8>, json: &Json) {
     match json {
         Json::Null => {}
         Json::Bool(truth) => key.push((*truth).into()),
-        Json::Scalar(number) if number.is_number() => {
-            key.extend(ordered_decimal(&number.to_decimal()))
-        }
+        Json::Scalar(number) if number.is_number() => append_decimal(key, &number.to_decimal()),
         Json::Scalar(other) => append(key, &comparable(other)),
         Json::Array(items) => {
             items.iter().for_each(|item| append_json(key, item));
@@ -242,18 +252,20 @@ fn ordered_double(double: f64) -> [u8; 8] {
     if double < 0.0 { !double.to_bits() } else { double.to_bits() | SIGN_BIT }.to_be_bytes()
 }
 
-fn ordered_decimal(decimal: &BigDecimal) -> Vec<u8> {
-    if decimal.sign() == Sign::NoSign {
-        return vec![1];
+fn append_decimal(key: &mut Vec<u8>, decimal: &Decimal) {
+    if decimal.is_zero() {
+        return key.push(1);
     }
-    let digits = decimal.as_bigint_and_scale().0.magnitude().to_string();
-    let digits = digits.trim_end_matches('0').as_bytes();
-    let mut bytes = [&[2], &ordered(number::magnitude(decimal))[..], digits, &[0]].concat();
-    if decimal.sign() == Sign::Minus {
-        invert(&mut bytes);
-        bytes[0] = 0;
+    let start = key.len();
+    key.push(2);
+    key.extend(ordered(decimal.magnitude()));
+    write!(key, "{}", decimal.digits()).expect("memory takes all bytes");
+    while key.pop_if(|digit| *digit == b'0').is_some() {}
+    key.push(0);
+    if decimal.is_negative() {
+        invert(&mut key[start..]);
+        key[start] = 0;
     }
-    bytes
 }
 
 #[cfg(test)]

@@ -311,7 +311,7 @@ fn adapt(expr: Expr, other: &Expr) -> Result<Expr> {
         Some(text @ Value::Text(..))
             if ty.is_number() && ty.widened() != Type::Double && other.as_constant().is_none() =>
         {
-            match Type::decimal(text.to_decimal().fractional_digit_count()).convert(text.clone()) {
+            match Type::decimal(text.to_decimal().scale()).convert(text.clone()) {
                 (exact, None)
                     if ty.is_integer()
                         && Type::of(&exact).scale() == 0

@@ -130,7 +130,7 @@ pub(super) fn spelled(expr: &Expr) -> Option<Value> {
 /// Converts a string to a number, a date or a time. It keeps all its digits, whatever the type could hold.
 fn converted(text: Value, ty: &Type) -> Expr {
     if ty.is_number() && ty.widened() != Type::Double {
-        let exact = Type::decimal(text.to_decimal().fractional_digit_count()).convert(text.clone());
+        let exact = Type::decimal(text.to_decimal().scale()).convert(text.clone());
         match (text.to_text().trim().parse::<u64>(), exact) {
             (Ok(int), _) if ty.is_integer() => return Expr::Constant(int.into()),
             (_, (decimal, None)) => return Expr::Constant(decimal),
