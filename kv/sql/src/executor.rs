@@ -10,6 +10,7 @@ mod memory;
 mod paged;
 mod profile;
 mod random;
+mod rows;
 mod sorter;
 
 mod aggregates;
@@ -29,6 +30,7 @@ mod insert;
 mod leap;
 mod operator;
 mod program;
+mod ranges;
 mod rehearsal;
 mod runtime_filter;
 mod scan;
@@ -61,6 +63,9 @@ pub(crate) use write::Changes;
 
 /// Maximum number of warnings that a statement keeps.
 const WARNINGS_MAX: usize = 1024;
+
+/// Bytes from which a value counts towards the statement's memory while its neighbours are evaluated.
+const ACCOUNTED_BYTES: usize = 256;
 
 /// Takes the row that is in the slots. Returns whether it wants more.
 type Consumer<'c, 'a> = &'c mut dyn FnMut(&mut Executor<'a>) -> Result<bool>;
@@ -106,6 +111,8 @@ pub(crate) struct Executor<'a> {
     /// Whether the statement reads each slot; empty means all.
     read_slots: &'a [bool],
     parameters: &'a [Value],
+    /// The memory that probes of hash tables use for their keys.
+    key_buffer: Vec<u8>,
     /// The partial aggregates of the rows for which the present one stands, if a store has combined some.
     partials: Option<Vec<Partial>>,
     /// `Some` under `EXPLAIN ANALYZE`.
@@ -170,6 +177,7 @@ impl<'a> Executor<'a> {
             slots: vec![Value::Null; slots],
             read_slots: &[],
             parameters: &[],
+            key_buffer: Vec::new(),
             partials: None,
             profile: None,
             memory: Reservation::new(&resources.store.memory, resources.memory_max),
@@ -219,7 +227,7 @@ impl<'a> Executor<'a> {
         let mut row = Vec::with_capacity(slots.len());
         self.for_each(plan, |executor| {
             row.clear();
-            row.extend(slots.iter().map(|slot| executor.slots[*slot].clone()));
+            row.extend(executor.values(slots));
             executor.memory.sibling().add_row(&row)?;
             emit(&row)
         })
@@ -315,7 +323,15 @@ impl<'a> Executor<'a> {
     }
 
     fn save(&self, slots: &[Slot]) -> Vec<Value> {
-        slots.iter().map(|slot| self.slots[*slot].clone()).collect()
+        self.values(slots).collect()
+    }
+
+    fn values(&self, slots: &[Slot]) -> impl Iterator<Item = Value> {
+        slots.iter().map(|slot| self.slots[*slot].clone())
+    }
+
+    fn fill(&mut self, slots: &[Slot], row: impl IntoIterator<Item = Value>) {
+        slots.iter().zip(row).for_each(|(slot, value)| self.slots[*slot] = value);
     }
 
     fn restore(&mut self, slots: &[Slot], row: &[Value]) {
@@ -332,7 +348,7 @@ impl<'a> Executor<'a> {
         let mut bytes = Vec::new();
         for SortKey { expr, is_descending } in keys {
             let start = bytes.len();
-            key::append_transient(&mut bytes, &self.eval(expr)?);
+            self.with_value(expr, |it| key::append_transient(&mut bytes, it))?;
             self.memory.check(bytes.len())?;
             if *is_descending {
                 key::invert(&mut bytes[start..]);
@@ -341,11 +357,43 @@ impl<'a> Executor<'a> {
         Ok(bytes)
     }
 
+    /// Replaces the bytes of a buffer by those that are equal for equal values of some expressions. Returns the position of the
+    /// first null.
+    fn write_key(&mut self, exprs: &[Expr], bytes: &mut Vec<u8>) -> Result<Option<usize>> {
+        let mut first_null = None;
+        bytes.clear();
+        for (at, expr) in exprs.iter().enumerate() {
+            self.with_value(expr, |value| {
+                first_null = first_null.or(value.is_null().then_some(at));
+                key::append_transient(bytes, value);
+            })?;
+            if bytes.len() >= ACCOUNTED_BYTES {
+                self.memory.check(bytes.len())?;
+            }
+        }
+        Ok(first_null)
+    }
+
     fn eval_all<'e>(&mut self, exprs: impl IntoIterator<Item = &'e Expr>) -> Result<Vec<Value>> {
-        let mut memory = self.memory.sibling();
-        exprs
-            .into_iter()
-            .map(|expr| self.eval(expr).and_then(|it| memory.add(it.memory_bytes()).map(|()| it)))
-            .collect()
+        let exprs = exprs.into_iter();
+        let mut values = Vec::with_capacity(exprs.size_hint().0);
+        self.eval_into(exprs, &mut values).map(|()| values)
+    }
+
+    /// Appends the values of some expressions.
+    fn eval_into<'e>(
+        &mut self,
+        exprs: impl IntoIterator<Item = &'e Expr>,
+        values: &mut Vec<Value>,
+    ) -> Result<()> {
+        let mut memory = None;
+        for expr in exprs {
+            let value = self.eval(expr)?;
+            if let bytes @ ACCOUNTED_BYTES.. = value.memory_bytes() {
+                memory.get_or_insert_with(|| self.memory.sibling()).add(bytes)?;
+            }
+            values.push(value);
+        }
+        Ok(())
     }
 }

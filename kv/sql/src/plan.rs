@@ -20,7 +20,7 @@ use crate::catalog::Table;
 use crate::function::aggregate::Aggregate;
 use crate::syntax::ast::{FileFormat, Frame, SetOperator, TableName};
 
-pub(crate) use self::bounds::{Bounds, is_coarse};
+pub(crate) use self::bounds::{Bounds, is_coarse, nearest_key};
 pub(crate) use self::expr::{
     Estimate, Expr, Field, Probes, Subquery, Test, cannot_fail, has_subquery, listed_operand,
 };

@@ -3,14 +3,18 @@
 //! `DISTINCT` remembers the arguments that it has seen while memory lasts. Further ones are sorted, and each is added once
 //! when the input has ended.
 
-use std::collections::{BTreeMap, BTreeSet, btree_map};
+use std::collections::BTreeSet;
+
+use foldhash::HashMap;
 
 use super::memory::Reservation;
+use super::rows::{Key, Rows};
 use super::sorter::Sorter;
-use super::{Executor, Resources};
+use super::{Evaluator, Executor, Resources};
 use crate::codec::key;
 use crate::datum::Value;
 use crate::error::{Result, error};
+use crate::fiber;
 use crate::function::aggregate::{Accumulator, Aggregate, Partial};
 use crate::plan::{AggregateCall, Slot};
 
@@ -35,8 +39,8 @@ pub(super) struct Groups<'p> {
     calls: &'p [AggregateCall],
     /// The slots of a group's first row.
     kept: &'p [Slot],
-    numbers: BTreeMap<Vec<u8>, usize>,
-    first_rows: Vec<Vec<Value>>,
+    numbers: HashMap<Key, usize>,
+    first_rows: Rows,
     /// Those of all calls, for each group in turn.
     states: Vec<State>,
     /// Arguments of `DISTINCT` that did not fit, with the positions of their states.
@@ -51,8 +55,8 @@ impl<'p> Groups<'p> {
         kept: &'p [Slot],
         memory: &Reservation,
     ) -> Groups<'p> {
-        let (numbers, memory) = (BTreeMap::new(), memory.sibling());
-        let (first_rows, states) = (Vec::new(), Vec::new());
+        let (numbers, memory) = (HashMap::default(), memory.sibling());
+        let (first_rows, states) = (Rows::new(kept.len()), Vec::new());
         Groups { calls, kept, numbers, first_rows, states, deferred: None, is_full: false, memory }
     }
 
@@ -67,12 +71,15 @@ impl<'p> Groups<'p> {
     }
 
     /// Begins a group without rows, and returns its number.
-    pub(super) fn begin(&mut self, key: Vec<u8>, first_row: Vec<Value>) -> Result<usize> {
+    pub(super) fn begin(
+        &mut self,
+        key: &[u8],
+        first_row: impl Iterator<Item = Value>,
+    ) -> Result<usize> {
         let number = self.first_rows.len();
-        self.memory.add(key.capacity() + self.calls.len() * size_of::<State>())?;
-        self.memory.add_row(&first_row)?;
-        self.numbers.insert(key, number);
-        self.first_rows.push(first_row);
+        self.memory.add(key.len() + self.calls.len() * size_of::<State>())?;
+        self.memory.add_row(self.first_rows.push(first_row))?;
+        self.numbers.insert(key.into(), number);
         self.states.extend(self.calls.iter().map(|_| State::default()));
         Ok(number)
     }
@@ -94,10 +101,7 @@ impl<'p> Groups<'p> {
     }
 
     /// Ends the input. Returns the keys and the numbers of the groups, in the order of the keys.
-    pub(super) fn close(
-        &mut self,
-        executor: &mut Executor<'_>,
-    ) -> Result<btree_map::IntoIter<Vec<u8>, usize>> {
+    pub(super) fn close(&mut self, executor: &mut Executor<'_>) -> Result<Vec<(Key, usize)>> {
         let mut previous = Vec::new();
         for keyed in self.deferred.take().map(Sorter::finish).transpose()?.into_iter().flatten() {
             executor.step()?;
@@ -114,12 +118,14 @@ impl<'p> Groups<'p> {
             }
             previous = key;
         }
-        Ok(std::mem::take(&mut self.numbers).into_iter())
+        let mut numbers = Vec::from_iter(std::mem::take(&mut self.numbers));
+        fiber::sort_by(&mut numbers, |a, b| a.0[..].cmp(&b.0));
+        Ok(numbers)
     }
 
     /// Puts the first row and the results of a closed group into the slots.
     pub(super) fn finish(&mut self, executor: &mut Executor<'_>, group: usize) -> Result<()> {
-        executor.restore(self.kept, &std::mem::take(&mut self.first_rows[group]));
+        executor.fill(self.kept, self.first_rows.take(group));
         let states = &mut self.states[group * self.calls.len()..];
         for (AggregateCall { function, result, .. }, state) in self.calls.iter().zip(states) {
             let State { mut accumulator, collected, .. } = std::mem::take(state);
@@ -144,6 +150,17 @@ impl<'p> Groups<'p> {
         call: &AggregateCall,
         at: usize,
     ) -> Result<()> {
+        if let [argument] = &call.arguments[..]
+            && !call.is_distinct
+            && !call.function.collects()
+        {
+            let (function, accumulator) = (&call.function, &mut self.states[at].accumulator);
+            let add = |value: &Value| match accumulator.add_simply(function, value) {
+                true => Ok(()),
+                false => accumulator.add(function, &call.result.ty, value.clone(), Vec::new()),
+            };
+            return Ok(executor.with_value(argument, add)??);
+        }
         let mut arguments = executor.eval_all(&call.arguments)?;
         if arguments.iter().any(Value::is_null) {
             return Ok(());

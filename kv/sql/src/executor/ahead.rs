@@ -173,7 +173,7 @@ impl<'a> Executor<'a> {
                     executor.fetch_all(batch, &rows[at..count])?;
                 }
                 let (row, warnings) = std::mem::take(&mut rows[at]);
-                batch.slots.iter().zip(row).for_each(|(slot, value)| executor.slots[*slot] = value);
+                executor.fill(&batch.slots, row);
                 warnings.into_iter().for_each(|it| executor.note(it));
                 consume(executor)
             });

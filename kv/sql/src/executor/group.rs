@@ -2,7 +2,6 @@
 
 use super::aggregates::Groups;
 use super::{Consumer, Executor};
-use crate::codec::key;
 use crate::datum::Value;
 use crate::error::Result;
 use crate::function::aggregate::Partial;
@@ -20,9 +19,10 @@ impl<'a> Executor<'a> {
         consume: Consumer<'_, 'a>,
     ) -> Result<bool> {
         let (mut groups, mut later) = (Groups::new(calls, kept, &self.memory), self.sorter(None));
+        let mut key = Vec::new();
         self.for_each_evaluating(input, evaluated(keys, calls), |executor| {
             let partials = executor.partials.take();
-            let key = key::transient(&executor.eval_all(keys)?);
+            executor.write_key(keys, &mut key)?;
             let number = match groups.number_of(&key) {
                 Some(number) => number,
                 None if groups.is_full() => {
@@ -30,26 +30,29 @@ impl<'a> Executor<'a> {
                     row.extend(
                         partials.into_iter().flatten().flat_map(|(count, it)| [count.into(), it]),
                     );
-                    return later.add(key, row);
+                    return later.add(key.clone(), row);
                 }
-                None => groups.begin(key, executor.save(kept))?,
+                None => groups.begin(&key, executor.values(kept))?,
             };
             groups.add(executor, number, partials)
         })?;
         if keys.is_empty() && groups.number_of(&[]).is_none() {
-            groups.begin(Vec::new(), vec![Value::Null; kept.len()])?;
+            groups.begin(&[], kept.iter().map(|_| Value::Null))?;
         }
-        let (mut in_memory, mut later) = (groups.close(self)?.peekable(), later.finish()?);
+        let (mut in_memory, mut later) =
+            (groups.close(self)?.into_iter().peekable(), later.finish()?);
         let mut next = later.next().transpose()?;
         loop {
             self.step()?;
-            match (in_memory.next_if(|(key, _)| next.as_ref().is_none_or(|it| *key < it.0)), &next)
-            {
+            match (
+                in_memory.next_if(|(key, _)| next.as_ref().is_none_or(|it| key[..] < it.0[..])),
+                &next,
+            ) {
                 (Some((_, number)), _) => groups.finish(self, number)?,
                 (None, None) => return Ok(true),
                 (None, Some((key, row))) => {
                     let mut single = Groups::new(calls, kept, &self.memory);
-                    single.begin(key.clone(), row.clone())?;
+                    single.begin(key, row[..kept.len()].iter().cloned())?;
                     while let Some((_, row)) = next.take_if(|it| single.number_of(&it.0).is_some())
                     {
                         self.step()?;
@@ -76,22 +79,22 @@ impl<'a> Executor<'a> {
         consume: Consumer<'_, 'a>,
     ) -> Result<bool> {
         let mut open: Option<Groups<'_>> = None;
-        let lookups = lookups_in(evaluated(keys, calls));
+        let (lookups, mut key) = (lookups_in(evaluated(keys, calls)), Vec::new());
         let wants_more = self.run_ahead(input, &[], &lookups, &mut |executor| {
             let partials = executor.partials.take();
-            let key = key::transient(&executor.eval_all(keys)?);
+            executor.write_key(keys, &mut key)?;
             if let Some(ended) = open.take_if(|it| it.number_of(&key).is_none()) {
                 let row = executor.save(kept);
                 executor.finish_single(ended)?;
                 if !consume(executor)? {
                     return Ok(false);
                 }
-                executor.restore(kept, &row);
+                executor.fill(kept, row);
             }
             let is_new = open.is_none();
             let single = open.get_or_insert_with(|| Groups::new(calls, kept, &executor.memory));
             if is_new {
-                single.begin(key, executor.save(kept))?;
+                single.begin(&key, executor.values(kept))?;
             }
             single.add(executor, 0, partials).map(|()| true)
         })?;
@@ -102,7 +105,7 @@ impl<'a> Executor<'a> {
 
     /// Puts the results of an only group into the slots.
     fn finish_single(&mut self, mut single: Groups<'_>) -> Result<()> {
-        single.close(self)?.try_for_each(|(_, number)| single.finish(self, number))
+        single.close(self)?.into_iter().try_for_each(|(_, number)| single.finish(self, number))
     }
 }
 

@@ -45,11 +45,12 @@ impl<'a> Executor<'a> {
                 None => return self.look_up(input, lookup, consume),
             },
         };
-        let key = self.hash_key_of((&hash.probe, hash.strict))?;
-        if key.is_none() {
-            return Ok(true);
-        }
-        self.each(table.get(&key), |executor, row| {
+        let mut buffer = std::mem::take(&mut self.key_buffer);
+        let key = self.hash_key_of((&hash.probe, hash.strict), &mut buffer)?;
+        let rows = key.map(|it| table.get(Some(it)));
+        self.key_buffer = buffer;
+        let Some(rows) = rows else { return Ok(true) };
+        self.each(rows, |executor, row| {
             executor.restore(&table.slots, &row?);
             consume(executor)
         })

@@ -1,5 +1,6 @@
 //! Rows that are read once and used many times, by [joins](super::hash) and [subqueries](super::subquery): [`HashTable`].
 
+mod chains;
 mod partial;
 
 use std::borrow::Cow;
@@ -8,24 +9,23 @@ use std::cmp::Ordering;
 use std::ptr;
 use std::rc::Rc;
 
-use foldhash::{HashMap, HashMapExt};
-
+use super::Executor;
 use super::buckets::{self, Buckets};
 use super::memory::Reservation;
 use super::sorter::Sorter;
-use super::{Evaluator, Executor};
 use crate::codec::key;
 use crate::datum::Value;
 use crate::error::Result;
 use crate::fiber;
 use crate::plan::{Expr, Plan, Slot, lookups_in};
+use chains::Chains;
 use partial::PartialKeys;
 
 /// A table that may continue in a file takes this part of a statement's memory.
 const MEMORY_SHARE: usize = 2;
 
 /// `None` stands for all keys that equal no other, since they have a null.
-type Key = Option<Vec<u8>>;
+type Key<'k> = Option<&'k [u8]>;
 
 /// The expressions of a key, and the number of leading ones in which a null equals nothing.
 type KeyExprs<'e> = (&'e [Expr], usize);
@@ -44,7 +44,7 @@ pub(super) enum Size {
 /// Rows by their keys.
 pub(super) struct HashTable {
     /// Empty if it has a file.
-    rows: HashMap<Key, Vec<Vec<Value>>>,
+    rows: Chains,
     file: Option<Buckets>,
     pub(super) len: usize,
     /// The slots whose values its rows hold.
@@ -63,13 +63,13 @@ pub(super) struct HashTable {
 }
 
 impl HashTable {
-    pub(super) fn get(&self, key: &Key) -> impl Iterator<Item = Result<Row<'_>>> {
-        let filed = self.file.as_ref().map(|it| Box::new(it.get(key.as_deref())));
-        chained(self.in_memory(key).iter(), filed)
+    pub(super) fn get(&self, key: Key<'_>) -> impl Iterator<Item = Result<Row<'_>>> + use<'_> {
+        chained(self.rows.get(key), self.file.as_ref().map(|it| Box::new(it.get(key))))
     }
 
     pub(super) fn all(&self) -> impl Iterator<Item = Result<Row<'_>>> {
-        chained(self.rows.values().flatten(), self.file.as_ref().map(|it| Box::new(it.all())))
+        let in_memory = (0..self.rows.len()).map(|at| self.rows.row(at));
+        chained(in_memory, self.file.as_ref().map(|it| Box::new(it.all())))
     }
 
     /// Returns the number of rows that share the key of an average one. In a file, all may.
@@ -77,8 +77,8 @@ impl HashTable {
         if self.file.is_some() {
             return self.len;
         }
-        let keyed = self.rows.iter().filter(|(key, _)| key.is_some());
-        keyed.map(|(_, rows)| rows.len().pow(2)).sum::<usize>() / self.len.max(1)
+        let keyed = self.rows.by_key().filter(|(key, _)| key.is_some());
+        keyed.map(|(_, rows)| rows.count().pow(2)).sum::<usize>() / self.len.max(1)
     }
 
     /// Whether it depends on an outer row, or on the rows of a table.
@@ -86,46 +86,36 @@ impl HashTable {
         !self.outer.is_empty() || self.scanned_tables.contains(&table)
     }
 
-    fn in_memory(&self, key: &Key) -> &[Vec<Value>] {
-        self.rows.get(key).map_or(&[], Vec::as_slice)
-    }
-
-    fn insert(&mut self, key: Key, row: Vec<Value>) -> Result<()> {
-        self.memory.add(key.as_ref().map_or(0, Vec::len))?;
-        self.memory.add_row(&row)?;
-        self.rows.entry(key).or_insert_with(|| Vec::with_capacity(1)).push(row);
-        Ok(())
-    }
-
     /// Moves the rows in memory to a sorter for [`Buckets`].
     fn move_to(&mut self, sorter: &mut Sorter) -> Result<()> {
         self.memory = self.memory.sibling();
-        std::mem::take(&mut self.rows).into_iter().try_for_each(|(key, rows)| {
-            rows.into_iter().try_for_each(|row| sorter.add(buckets::sort_key(key.as_deref()), row))
+        let chains = std::mem::replace(&mut self.rows, Chains::new(self.slots.len()));
+        chains.by_key().try_for_each(|(key, mut rows)| {
+            rows.try_for_each(|row| sorter.add(buckets::sort_key(key), row.to_vec()))
         })
     }
 
     /// Returns the rows of a table in memory without keys that decide every comparison of a value with any of its first values:
     /// a null, the least, the greatest, and the first that is not less than the value.
     pub(super) fn deciding(&self, value: &Value) -> impl Iterator<Item = Result<Row<'_>>> {
-        let rows = self.in_memory(&Some(Vec::new()));
+        let first = |at: &usize| &self.rows.row(*at)[0];
         let order = self.order.get_or_init(|| {
-            let mut order: Vec<usize> = (0..rows.len()).collect();
+            let mut order: Vec<usize> = (0..self.rows.len()).collect();
             fiber::sort_by(&mut order, |a, b| {
-                let (a, b) = (&rows[*a][0], &rows[*b][0]);
+                let (a, b) = (first(a), first(b));
                 a.compare(b).unwrap_or_else(|| b.is_null().cmp(&a.is_null()))
             });
             order
         });
-        let least = order.partition_point(|at| rows[*at][0].is_null());
-        let is_less = |at: &usize| rows[*at][0].compare(value).is_none_or(Ordering::is_lt);
+        let least = order.partition_point(|at| first(at).is_null());
+        let is_less = |at: &usize| first(at).compare(value).is_none_or(Ordering::is_lt);
         let places = [0, least, order.len().saturating_sub(1), order.partition_point(is_less)];
-        places.into_iter().filter_map(|it| Some(Ok(Cow::from(&rows[*order.get(it)?]))))
+        places.into_iter().filter_map(|it| Some(Ok(Cow::from(self.rows.row(*order.get(it)?)))))
     }
 }
 
 fn chained<'t>(
-    in_memory: impl Iterator<Item = &'t Vec<Value>>,
+    in_memory: impl Iterator<Item = &'t [Value]>,
     filed: Option<impl Iterator<Item = Result<Vec<Value>>>>,
 ) -> impl Iterator<Item = Result<Row<'t>>> {
     in_memory
@@ -149,7 +139,7 @@ impl Executor<'_> {
     ) -> Result<Rc<HashTable>> {
         self.tables.remove(&ptr::from_ref(plan));
         let mut table = HashTable {
-            rows: HashMap::new(),
+            rows: Chains::new(slots.len()),
             file: None,
             len: 0,
             slots,
@@ -161,8 +151,9 @@ impl Executor<'_> {
             memory: self.memory.sibling(),
         };
         let (earlier, mut sorter) = (std::mem::take(&mut self.scanned_tables), None);
+        let mut buffer = Vec::new();
         let ended = self.run_ahead(plan, &[], &lookups_in(keys.0), &mut |executor| {
-            let (key, row) = (executor.hash_key_of(keys)?, executor.save(&table.slots));
+            let key = executor.hash_key_of(keys, &mut buffer)?;
             let spills = match size {
                 Size::Any => table.memory.is_beyond(MEMORY_SHARE),
                 Size::InMemory(_) => !keys.0.is_empty() && table.memory.crowds_server(),
@@ -170,9 +161,13 @@ impl Executor<'_> {
             if spills {
                 table.move_to(sorter.insert(executor.sorter(None)))?;
             }
+            let row = executor.values(&table.slots);
             match &mut sorter {
-                Some(sorter) => sorter.add(buckets::sort_key(key.as_deref()), row)?,
-                None => table.insert(key, row)?,
+                Some(sorter) => sorter.add(buckets::sort_key(key), row.collect())?,
+                None => {
+                    table.memory.add(key.map_or(0, <[u8]>::len))?;
+                    table.memory.add_row(table.rows.insert(key, row))?;
+                }
             }
             table.len += 1;
             Ok(size != Size::InMemory(table.len))
@@ -187,12 +182,14 @@ impl Executor<'_> {
         Ok(self.tables.entry(plan).or_insert(Rc::new(table)).clone())
     }
 
-    /// Returns the key of the row in the slots.
-    pub(super) fn hash_key_of(&mut self, (exprs, strict): KeyExprs<'_>) -> Result<Key> {
-        Ok(match exprs.iter().all(|it| self.peek(it).is_some()) {
-            true => hash_key(exprs.iter().filter_map(|it| self.peek(it)), strict),
-            false => hash_key(&self.eval_all(exprs)?, strict),
-        })
+    /// Writes the key of the row in the slots to a buffer, and returns it.
+    pub(super) fn hash_key_of<'k>(
+        &mut self,
+        (exprs, strict): KeyExprs<'_>,
+        buffer: &'k mut Vec<u8>,
+    ) -> Result<Key<'k>> {
+        let first_null = self.write_key(exprs, buffer)?;
+        Ok(first_null.is_none_or(|at| at >= strict).then_some(buffer))
     }
 
     pub(super) fn note_scan(&mut self, table: u64) {
@@ -205,6 +202,6 @@ impl Executor<'_> {
 pub(super) fn hash_key<'v>(
     values: impl IntoIterator<Item = &'v Value> + Clone,
     strict: usize,
-) -> Key {
+) -> Option<Vec<u8>> {
     (!values.clone().into_iter().take(strict).any(Value::is_null)).then(|| key::transient(values))
 }

@@ -19,7 +19,7 @@ impl<'a> Executor<'a> {
         match plan {
             Plan::Values { rows, slots } => self.each(rows, |executor, row| {
                 let row = executor.eval_all(row)?;
-                executor.restore(slots, &row);
+                executor.fill(slots, row);
                 consume(executor)
             }),
             Plan::File { format, slots, defaults } => {
@@ -129,9 +129,13 @@ impl<'a> Executor<'a> {
         consume: Consumer<'_, 'a>,
     ) -> Result<bool> {
         let exprs = || columns.iter().map(|(_, expr)| expr);
+        let mut values = Vec::with_capacity(columns.len());
         self.run_ahead(input, &[], &lookups_in(exprs()), &mut |executor| {
-            let values = executor.eval_all(exprs())?;
-            columns.iter().zip(values).for_each(|((slot, _), value)| executor.slots[*slot] = value);
+            executor.eval_into(exprs(), &mut values)?;
+            columns
+                .iter()
+                .zip(values.drain(..))
+                .for_each(|((slot, _), value)| executor.slots[*slot] = value);
             consume(executor)
         })
     }

@@ -1,29 +1,21 @@
-//! Reads the rows of a table: bounds become key ranges, and those become gets or scans.
-
-use std::ops::Bound::Unbounded;
+//! Reads the rows of a table: its [ranges](super::ranges) become gets or scans.
 
 use bytes::Bytes;
 use expr::program::decode_group;
 use foldhash::{HashSet, HashSetExt};
 
-use super::fetched::joined;
-use super::memory::Reservation;
 use super::program::span_of;
-use super::{Consumer, Evaluator, Executor};
-use crate::catalog::Column;
+use super::{Consumer, Executor};
 use crate::codec::key;
-use crate::codec::range::{self, KeyRange};
-use crate::datum::{Type, Value};
+use crate::codec::range::KeyRange;
+use crate::datum::Value;
 use crate::error::{Kind, Result};
-use crate::plan::{Bounds, Reduction, Scan, is_coarse};
+use crate::plan::{Reduction, Scan};
 use crate::store::Cursor;
 use crate::store::rows::{Row, checked};
 
 /// Maximum number of rows that are fetched by their keys at once.
 pub(super) const FETCH_ROWS: usize = 256;
-
-/// Approximate memory of a range and of its place in a cursor, in bytes.
-const RANGE_BYTES: usize = 128;
 
 impl<'a> Executor<'a> {
     pub(super) fn scan(&mut self, scan: &Scan, consume: Consumer<'_, 'a>) -> Result<bool> {
@@ -92,36 +84,6 @@ impl<'a> Executor<'a> {
             }
         }
         Ok(true)
-    }
-
-    /// Returns the ranges of a scan, and their memory.
-    fn held_ranges(&mut self, scan: &Scan) -> Result<(Vec<KeyRange>, Reservation)> {
-        let (ranges, mut memory) = (self.key_ranges(scan)?, self.memory.sibling());
-        memory.add(ranges.len() * RANGE_BYTES).map(|()| (ranges, memory))
-    }
-
-    fn has_coarse_key(&mut self, scan: &Scan) -> Result<bool> {
-        let columns = scan.boundable_columns().map(|at| &scan.source.table.columns[at].ty);
-        let is_fine = self.each(columns.zip(&scan.bounds), |executor, (ty, bounds)| {
-            Ok(!executor.has_coarse_value(bounds, ty)?)
-        });
-        Ok(!is_fine?)
-    }
-
-    /// Whether a subquery has a double that equals several integers of a column, and so stands for a range.
-    fn has_coarse_value(&mut self, bounds: &Bounds, ty: &Type) -> Result<bool> {
-        match bounds {
-            Bounds::All(parts) | Bounds::Any(parts) if bounds.has_subquery() => {
-                Ok(!self.each(parts, |executor, it| Ok(!executor.has_coarse_value(it, ty)?))?)
-            }
-            Bounds::Among(subquery, at)
-                if matches!(*ty, Type::INT | Type::UNSIGNED)
-                    && subquery.query.fields[*at].ty.widened() == Type::Double =>
-            {
-                Ok(self.values_of(subquery, *at, ty)?.iter().any(|it| is_coarse(it, ty)))
-            }
-            _ => Ok(false),
-        }
     }
 
     /// Sets the program that a cursor sends to the stores, if one saves work. `span` covers all ranges of the scan.
@@ -223,9 +185,10 @@ impl<'a> Executor<'a> {
         let (source, table) = (&scan.source, &scan.source.table);
         self.scanned += pairs.len();
         let Some(index) = scan.index else {
+            let read = self.read_slots.get(source.columns()).unwrap_or_default();
             return self.each(pairs, |executor, (key, stored)| {
                 let first = executor.open_group(scan, stored);
-                let is_read = |at| executor.read_slots.get(source.first + at).is_none_or(|it| *it);
+                let is_read = |at| read.get(at).is_none_or(|it| *it);
                 table.decode_into(
                     first.as_ref().unwrap_or(stored),
                     &mut executor.slots[source.columns()],
@@ -273,58 +236,4 @@ impl<'a> Executor<'a> {
         self.partials = partials.filter(|it| !it.is_empty());
         first
     }
-
-    /// Returns the ranges that a scan reads, in ascending order.
-    pub(super) fn key_ranges(&mut self, scan: &Scan) -> Result<Vec<KeyRange>> {
-        if scan.branches.is_empty() {
-            return self.ranges_within(scan, &scan.bounds);
-        }
-        let mut ranges = Vec::new();
-        for branch in &scan.branches {
-            self.step()?;
-            ranges.extend(self.ranges_within(scan, branch)?);
-        }
-        Ok(if scan.is_point_get() { range::union(ranges) } else { joined(ranges) })
-    }
-
-    fn ranges_within(&mut self, scan: &Scan, bounds: &[Bounds]) -> Result<Vec<KeyRange>> {
-        let table = &scan.source.table;
-        let prefix = scan.index.map_or_else(
-            || key::row_key(table.id, &[]),
-            |at| key::index_prefix(table.id, table.indexes[at].id),
-        );
-        let (mut ranges, bounds_len) = (vec![KeyRange::with_prefix(prefix)], bounds.len());
-        for (depth, (at, bounds)) in scan.boundable_columns().zip(bounds).enumerate() {
-            let Column { ty, is_not_null, .. } = &table.columns[at];
-            let column = bounds.ranges(ty, &mut |simple| match simple {
-                Bounds::Compare(_, value) => Ok(vec![self.eval(value)?]),
-                Bounds::Among(subquery, at) => self.values_of(subquery, *at, ty),
-                _ => Ok(Vec::new()),
-            })?;
-            let under =
-                |point: &KeyRange, own: &KeyRange| match depth == 0 || scan.branches.is_empty() {
-                    true => own.under(&point.start),
-                    false => extended(own, point, *is_not_null),
-                };
-            ranges =
-                ranges.iter().flat_map(|point| column.iter().map(|it| under(point, it))).collect();
-            if depth + 1 < bounds_len && self.has_coarse_value(bounds, ty)? {
-                break;
-            }
-        }
-        Ok(ranges)
-    }
-}
-
-/// Returns a range of a column under one value of the columns before it. An open end becomes that of the value, so that it
-/// touches the range of a neighbouring branch, and both take one request.
-fn extended(own: &KeyRange, point: &KeyRange, is_not_null: bool) -> KeyRange {
-    let (all, mut range) = (KeyRange::between(Unbounded, Unbounded), own.under(&point.start));
-    if own.start == all.start && is_not_null {
-        range.start.clone_from(&point.start);
-    }
-    if own.end == all.end {
-        range.end.clone_from(&point.end);
-    }
-    range
 }

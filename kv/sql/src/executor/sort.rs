@@ -82,7 +82,7 @@ impl<'a> Executor<'a> {
         consume: Consumer<'_, 'a>,
     ) -> Result<bool> {
         self.each(sorter.finish()?, |executor, keyed| {
-            kept.iter().zip(keyed?.1).for_each(|(slot, value)| executor.slots[*slot] = value);
+            executor.fill(kept, keyed?.1);
             consume(executor)
         })
     }

@@ -170,7 +170,7 @@ impl Executor<'_> {
         match hash_key(keyed.iter().map(|at| &row[*at]), keyed.len()) {
             _ if let [Value::Null] = row[..] => connect(all.take(1).map(holds), true),
             key @ Some(_) if !keyed.is_empty() => {
-                let rows = table.get(&key).chain(table.get(&None).take(nulls));
+                let rows = table.get(key.as_deref()).chain(table.get(None).take(nulls));
                 connect(rows.map(|row| self.step().and(row)).map(holds), true)
             }
             Some(_) if is_sorted => connect(table.deciding(&row[0]).map(holds), true),

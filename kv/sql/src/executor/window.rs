@@ -8,7 +8,6 @@ use super::paged::Paged;
 use super::sliding::Sliding;
 use super::sorter::{Keyed, Sorted};
 use super::{Consumer, Executor};
-use crate::codec::key;
 use crate::datum::{Type, Value};
 use crate::error::Result;
 use crate::function::{Function, arithmetic};
@@ -72,12 +71,13 @@ impl<'a> Executor<'a> {
         let position = has_distance.then(|| &call.order[0].expr);
         let mut sorter = self.sorter(None);
         self.for_each_evaluating(input, call.exprs(), |executor| {
-            let mut key = key::transient(&executor.eval_all(&call.partition)?);
+            let mut key = Vec::with_capacity(32);
+            executor.write_key(&call.partition, &mut key)?;
             let prefix = key.len();
             key.extend(executor.sort_key(&call.order)?);
             let mut row = executor.eval_all(call.arguments.iter().chain(position))?;
             row.reserve_exact(kept.len() + 1);
-            row.extend(kept.iter().map(|slot| executor.slots[*slot].clone()));
+            row.extend(executor.values(kept));
             row.push(prefix.into());
             sorter.add(key, row)
         })?;

@@ -160,18 +160,22 @@ fn around(value: &Value, ty: &Type) -> Option<KeyRange> {
     Some(KeyRange::between(Included(&low), Included(&high)))
 }
 
-/// Returns the values of a column that satisfy a comparison with a value, which may be of another type.
-fn compared(comparison: Comparison, value: &Value, ty: &Type) -> Option<KeyRange> {
+/// Returns the key of the value of a column that is nearest to another value, and how the two compare.
+pub(crate) fn nearest_key(value: &Value, ty: &Type) -> Option<(crate::value::Value, Ordering)> {
     let nearest = match (ty.widened(), value) {
         _ if *ty == Type::Float => ty.cast(value.clone()),
         (Type::Text(..), Value::Bytes(_)) => value.clone(),
         (Type::DateTime(_), _) => Type::DateTime(6).cast(value.clone()),
         (ty, _) => ty.cast(value.clone()),
     };
+    Some((key::stored(&nearest, ty), nearest.compare(value)?))
+}
+
+/// Returns the values of a column that satisfy a comparison with a value, which may be of another type.
+fn compared(comparison: Comparison, value: &Value, ty: &Type) -> Option<KeyRange> {
     // No value of the column lies between the two, so only the nearest one is in doubt: `id < 2.5` is `id < 3`.
-    let key = key::stored(&nearest, ty);
-    let bound =
-        if comparison.holds(nearest.compare(value)?) { Included(&key) } else { Excluded(&key) };
+    let (key, ordering) = nearest_key(value, ty)?;
+    let bound = if comparison.holds(ordering) { Included(&key) } else { Excluded(&key) };
     let side = |ordering| if comparison.holds(ordering) { Unbounded } else { bound };
     Some(KeyRange::between(side(Ordering::Less), side(Ordering::Greater)))
         .filter(|it| it.start < it.end)

@@ -43,7 +43,7 @@ impl Executor<'_> {
             return Ok(None);
         }
         let whole = hash_key(row, row.len());
-        if whole.is_some() && table.get(&whole).next().transpose()?.is_some() {
+        if whole.is_some() && table.get(whole.as_deref()).next().transpose()?.is_some() {
             return Ok(Some(true.into()));
         }
         let (given, indexes) = (with_values(row), &mut table.partial.borrow_mut().0);
@@ -52,7 +52,7 @@ impl Executor<'_> {
                 return Ok(None);
             }
             let index = match whole {
-                Some(_) => self.partial_index(table.get(&None), given)?,
+                Some(_) => self.partial_index(table.get(None), given)?,
                 None => self.partial_index(table.all(), given)?,
             };
             indexes.entry(given).or_insert(index);
