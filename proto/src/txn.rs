@@ -23,6 +23,7 @@
 mod error;
 pub mod keys;
 mod lock;
+mod pairs;
 pub mod pushdown;
 mod read;
 mod response;

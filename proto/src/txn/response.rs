@@ -33,7 +33,7 @@ pub enum Response {
     #[serde(rename = "ps")]
     Pairs {
         /// Pairs in the requested order; values are empty if left out.
-        #[serde(rename = "p")]
+        #[serde(rename = "p", deserialize_with = "super::pairs::deserialize")]
         pairs: Vec<(Bytes, Bytes)>,
         /// Start of the next part, or its end if the order is descending; `None` if the range ended.
         #[serde(rename = "n", default, skip_serializing_if = "Option::is_none")]
