@@ -24,6 +24,9 @@ use crate::plan::{Expr, Lookup, Plan, RANKS, Scan, Slot};
 const BATCH_FIRST: usize = 32;
 const BATCH_MAX: usize = 512;
 
+/// Number of pairs that a fetch of long ranges aims at.
+const FETCHED_PAIRS: usize = PAIRS_MAX * BATCH_MAX;
+
 /// Rows that wait to be passed on.
 struct Batch<'l, 'p> {
     lookups: &'l [Lookup<'p>],
@@ -34,7 +37,9 @@ struct Batch<'l, 'p> {
     /// Each with the warnings that came before it.
     rows: Vec<(Vec<Value>, Vec<Error>)>,
     rows_max: usize,
-    /// The number of rows whose lookups are fetched at once. It is halved whenever they do not fit in memory.
+    /// Whether the consumer probably stops after some rows.
+    is_limited: bool,
+    /// The number of rows whose lookups are fetched at once. It shrinks if they have many pairs, or do not fit in memory.
     fetched_max: usize,
     /// The number of the statement's warnings that are not held back.
     warnings: usize,
@@ -91,6 +96,7 @@ impl<'a> Executor<'a> {
                 Some(_) => runtime_filter::ROWS_MAX,
                 None => input.expected().unwrap_or(BATCH_FIRST).clamp(1, BATCH_MAX),
             },
+            is_limited: input.expected().is_some(),
             fetched_max: BATCH_MAX,
             warnings: self.warnings.len(),
             memory: self.memory.sibling(),
@@ -189,7 +195,7 @@ impl<'a> Executor<'a> {
     /// Fetches the missing lookups for some rows of a batch, if they are several. Returns `false` if that takes too much memory.
     fn fetch_all(
         &mut self,
-        batch: &Batch<'_, '_>,
+        batch: &mut Batch<'_, '_>,
         rows: &[(Vec<Value>, Vec<Error>)],
     ) -> Result<bool> {
         for lookup in batch.lookups {
@@ -208,7 +214,9 @@ impl<'a> Executor<'a> {
             };
             let before = self.txn()?.requests;
             let ahead = match found {
-                Rehearsed::Ranges(ranges, count) => self.fetch(lookup.scan, ranges, count)?,
+                Rehearsed::Ranges(ranges, count) => {
+                    self.fetch(lookup.scan, ranges, count, batch.is_limited)?
+                }
                 Rehearsed::Useless => Some(Ahead::Wide),
                 Rehearsed::Incomplete => continue,
             };
@@ -220,7 +228,9 @@ impl<'a> Executor<'a> {
                 let (pairs, keys) = fetched.counts();
                 self.count_fetched(input, pairs, keys, requests);
             }
-            if let Ahead::Fetched(_) = ahead {
+            if let Ahead::Fetched(fetched) = &ahead {
+                let fitting = FETCHED_PAIRS * rows.len() / fetched.counts().0.max(1);
+                batch.fetched_max = batch.fetched_max.min(fitting.max(BATCH_FIRST));
                 self.idle.note_fetch(lookup.scan);
             }
             self.ahead.insert(key_of(lookup), ahead);

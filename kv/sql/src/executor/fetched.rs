@@ -17,6 +17,9 @@ use crate::store::rows::checked;
 /// Average number of pairs of a lookup from which it is worth a round trip of its own.
 pub(super) const PAIRS_MAX: usize = 64;
 
+/// The same if all pairs are needed, and the stores could neither filter nor combine them.
+const PLAIN_PAIRS_MAX: usize = 512;
+
 /// Rows of the first request by keys. Their size is not known before.
 const FETCH_FIRST: usize = 256;
 
@@ -121,11 +124,13 @@ impl Executor<'_> {
     }
 
     /// Reads the ranges of a number of lookups, and the rows of index entries. `None` if they do not fit in memory.
+    /// `is_limited` says that the consumer may stop after the first few.
     pub(super) fn fetch(
         &mut self,
         scan: &Scan,
         ranges: Vec<KeyRange>,
         lookups: usize,
+        is_limited: bool,
     ) -> Result<Option<Ahead>> {
         let mut fetched = Fetched {
             ranges: Vec::new(),
@@ -133,29 +138,32 @@ impl Executor<'_> {
             values: HashMap::new(),
             memory: self.memory.sibling(),
         };
+        let needs_rows = scan.index.is_some() && !self.is_covered(scan);
         let handles: Vec<Bytes> = if scan.is_point_get() {
             let keys = ranges.into_iter().filter_map(|it| checked(it.start.into()).ok());
             if !self.fetch_values(keys.collect(), &mut fetched)? {
                 return Ok(None);
             }
-            fetched.values.values().flatten().cloned().collect()
+            fetched.values.values().flatten().filter(|_| needs_rows).cloned().collect()
         } else {
             fetched.ranges = joined(ranges);
-            let mut cursor = self.plain_cursor(fetched.ranges.clone())?;
+            let mut cursor = self.lookup_cursor(scan, fetched.ranges.clone())?;
+            let is_plain = !is_limited && scan.expected.is_none() && scan.pushed.is_empty();
+            let pairs_max = lookups * if is_plain { PLAIN_PAIRS_MAX } else { PAIRS_MAX };
             while let Some(pairs) = cursor.next_page(self.txn()?)? {
                 let bytes = pairs
                     .iter()
                     .map(|(key, value)| size_of::<(Bytes, Bytes)>() + key.len() + value.len());
                 let is_full = is_full(&mut fetched.memory, bytes.sum());
                 fetched.pairs.extend(pairs);
-                let is_wide = fetched.pairs.len() > PAIRS_MAX * lookups;
+                let is_wide = fetched.pairs.len() > pairs_max;
                 if is_wide || is_full {
                     return Ok(is_wide.then_some(Ahead::Wide));
                 }
             }
-            fetched.pairs.iter().map(|(_, value)| value.clone()).collect()
+            fetched.pairs.iter().filter(|_| needs_rows).map(|(_, it)| it.clone()).collect()
         };
-        if scan.index.is_some() && !self.is_covered(scan) {
+        if needs_rows {
             let keys = handles.iter().map(|it| key::row_key(scan.source.table.id, it).into());
             if !self.fetch_values(keys.collect(), &mut fetched)? {
                 return Ok(None);

@@ -21,9 +21,20 @@ impl Executor<'_> {
 
     /// Returns a cursor over the pairs of some sorted ranges, which reads them in few requests.
     pub(super) fn plain_cursor(&mut self, ranges: Vec<KeyRange>) -> Result<Cursor> {
+        self.cursor_with(self.plain_program(), ranges)
+    }
+
+    /// The same for the ranges of a scan, whose rows may lack the columns that nothing reads.
+    pub(super) fn lookup_cursor(&mut self, scan: &Scan, ranges: Vec<KeyRange>) -> Result<Cursor> {
+        let mut program = Program::default();
+        (program.has_keys, program.outputs) = (true, self.outputs(scan));
+        self.cursor_with(self.resources.pushes_down.then(|| program.encode()), ranges)
+    }
+
+    fn cursor_with(&mut self, program: Option<Bytes>, ranges: Vec<KeyRange>) -> Result<Cursor> {
         let is_merged = self.txn()?.has_written(&span_of(&ranges))?;
         let mut cursor = Cursor::over(ranges, false, None);
-        self.plain_program().into_iter().for_each(|it| cursor.push_down(it));
+        program.into_iter().for_each(|it| cursor.push_down(it));
         cursor.share_requests(!is_merged);
         Ok(cursor)
     }
@@ -38,13 +49,7 @@ impl Executor<'_> {
     ) -> Option<Bytes> {
         let (Scan { source, pushed, .. }, mut program) = (scan, Program::default());
         program.has_keys = is_merged || scan.index.is_some() || self.reads(source.key_slot());
-        if scan.index.is_none() && !source.columns().all(|slot| self.reads(slot)) {
-            let read =
-                source.columns().zip(&source.table.columns).filter(|(slot, _)| self.reads(*slot));
-            let mut ids: Vec<u32> = read.map(|(_, column)| column.id).collect();
-            ids.sort_unstable();
-            program.outputs = Some(ids);
-        }
+        program.outputs = self.outputs(scan);
         let (mut inputs, filters) = (Vec::new(), self.runtime_filters(scan, rows_read));
         let mut convert =
             |expr: &Expr| expr.rewrite(&mut |leaf| self.leaf(scan, leaf, &mut inputs));
@@ -68,6 +73,15 @@ impl Executor<'_> {
         Some(program.encode())
             .filter(|it| it.len() <= program::BYTES_MAX)
             .or_else(|| self.plain_program().filter(|_| rows_read == 0))
+    }
+
+    /// Returns the sorted ids of the columns that the stores have to send for a scan; `None` if its values stay whole.
+    fn outputs(&self, Scan { source, index, .. }: &Scan) -> Option<Vec<u32>> {
+        let columns = source.columns().zip(&source.table.columns);
+        let read = columns.filter(|(slot, _)| self.reads(*slot));
+        let mut ids: Vec<u32> = read.map(|(_, column)| column.id).collect();
+        ids.sort_unstable();
+        (index.is_none() && ids.len() < source.table.columns.len()).then_some(ids)
     }
 
     /// Converts a column of the table to an input, whose positions are listed in `inputs`, and the rest to constants.

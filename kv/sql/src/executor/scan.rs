@@ -10,7 +10,7 @@ use crate::codec::key;
 use crate::codec::range::KeyRange;
 use crate::datum::Value;
 use crate::error::{Kind, Result};
-use crate::plan::{Reduction, Scan};
+use crate::plan::{Reduction, Scan, TableRef};
 use crate::store::Cursor;
 use crate::store::rows::{Row, checked};
 
@@ -185,16 +185,9 @@ impl<'a> Executor<'a> {
         let (source, table) = (&scan.source, &scan.source.table);
         self.scanned += pairs.len();
         let Some(index) = scan.index else {
-            let read = self.read_slots.get(source.columns()).unwrap_or_default();
             return self.each(pairs, |executor, (key, stored)| {
                 let first = executor.open_group(scan, stored);
-                let is_read = |at| read.get(at).is_none_or(|it| *it);
-                table.decode_into(
-                    first.as_ref().unwrap_or(stored),
-                    &mut executor.slots[source.columns()],
-                    is_read,
-                )?;
-                executor.slots[source.key_slot()] = Value::Bytes(key.clone());
+                executor.read_row(source, key.clone(), first.as_ref().unwrap_or(stored))?;
                 consume(executor)
             });
         };
@@ -216,6 +209,13 @@ impl<'a> Executor<'a> {
             None => self.txn()?.get_many(&keys)?,
         };
         self.resources.store.widths.note(table, &rows);
+        // A range has the rows of one snapshot, so that its entries need no check.
+        if !source.is_locking && !scan.is_point_get() && !self.has_written_rows(source)? {
+            let pairs = keys.into_iter().zip(rows).filter_map(|(key, row)| Some((key, row?)));
+            return self.each(pairs, |executor, (key, stored)| {
+                executor.read_row(source, key, &stored).and_then(|()| consume(executor))
+            });
+        }
         self.each(pairs.iter().zip(keys).zip(rows), |executor, (((entry, _), key), stored)| {
             // An entry of the snapshot is outdated if this transaction has written a newer version of its row.
             match stored.map(|it| Row::decode(table, (key, it))).transpose()? {
@@ -227,6 +227,14 @@ impl<'a> Executor<'a> {
                 _ => Ok(true),
             }
         })
+    }
+
+    /// Fills those slots of a table that the statement reads.
+    fn read_row(&mut self, source: &TableRef, key: Bytes, stored: &[u8]) -> Result<()> {
+        let read = self.read_slots.get(source.columns()).unwrap_or_default();
+        let is_read = |at| read.get(at).is_none_or(|it| *it);
+        self.slots[source.key_slot()] = Value::Bytes(key);
+        source.table.decode_into(stored, &mut self.slots[source.columns()], is_read)
     }
 
     /// Takes the partial results of a value that stands for a group, and returns its first row. `None` for a plain row.

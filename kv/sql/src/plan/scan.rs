@@ -37,6 +37,12 @@ pub(crate) struct Pushed {
     pub(super) is_partial: bool,
 }
 
+impl Pushed {
+    pub(crate) fn is_empty(&self) -> bool {
+        self.conditions.is_empty() && self.reduction.is_none()
+    }
+}
+
 #[derive(Debug)]
 pub(crate) enum Reduction {
     Top(Vec<SortKey>, usize),
