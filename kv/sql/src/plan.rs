@@ -51,7 +51,7 @@ pub(crate) enum Plan {
         defaults: Vec<Expr>,
     },
     Scan(Scan),
-    /// The rows of a common table expression that draws random values, computed once for its several references.
+    /// The rows of a common table expression, computed once for its several references.
     Shared {
         rows: Arc<Subquery>,
         slots: Vec<Slot>,

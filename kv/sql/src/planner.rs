@@ -9,6 +9,7 @@ mod collation;
 mod comparison;
 mod conversion;
 mod cost;
+mod cte;
 mod destination;
 mod folding;
 mod grouping;
@@ -50,6 +51,7 @@ mod window;
 mod write;
 mod zone;
 
+use std::rc::Rc;
 use std::sync::Arc;
 
 use chrono::NaiveDateTime;
@@ -141,6 +143,7 @@ pub(crate) struct Planner<'a> {
     /// The common table expressions whose references share their rows, and those that have turned out to need that.
     shared_ctes: Vec<Arc<Cte>>,
     redrawn_ctes: Vec<Arc<Cte>>,
+    cte_references: Vec<Rc<cte::Reference>>,
     /// The slots of the recursive tables that were named so far, within the steps that are being planned.
     recursive_reads: Vec<Slot>,
     depth: usize,
@@ -173,6 +176,7 @@ impl<'a> Planner<'a> {
             draws: 0,
             shared_ctes: Vec::new(),
             redrawn_ctes: Vec::new(),
+            cte_references: Vec::new(),
             recursive_reads: Vec::new(),
             depth: 0,
             nodes: 0,

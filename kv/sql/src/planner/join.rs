@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use super::access::{self, Wanted};
 use super::order::{self, Member, Set, Source};
-use super::{Environment, simplify};
+use super::{Environment, simplify, transitive};
 use crate::plan::{Estimate, Expr, Field, Plan, Query, Scan, Slot, TableRef, listed_operand};
 use crate::syntax::ast::Comparison;
 
@@ -216,10 +216,10 @@ impl Join {
             Wanted { is_any_one: wanted.is_any_one && self.relations.len() == 1, ..wanted };
         let owners = Owners::of(&self);
         let conditions = std::mem::take(&mut self.conditions).into_iter();
-        let mut conditions: Vec<_> = conditions.map(|it| (owners.of_condition(&it), it)).collect();
+        let mut conditions = Unchecked::new(conditions.map(|it| (owners.of_condition(&it), it)));
         let members =
             if self.relations.len() > 1 { self.members(environment, &owners) } else { Vec::new() };
-        let mut cheapest = order::cheapest(environment, &members, &conditions, wanted)
+        let mut cheapest = order::cheapest(environment, &members, &conditions.left, wanted)
             .unwrap_or_default()
             .into_iter();
         let mut pending: Vec<(Set, Set, Relation)> = Vec::new();
@@ -233,7 +233,7 @@ impl Join {
         while !pending.is_empty() {
             let may_pass = open.is_some() && !wanted.order.is_empty() && wanted.limit.is_some();
             let is_single = |(own, _, relation): &(Set, Set, Relation)| {
-                let usable = usable_by(&conditions, *own, joined);
+                let usable = usable_by(&conditions.left, *own, joined);
                 relation.is_one_row(environment, usable.map(|it| &it.1).collect())
             };
             let single = (may_pass && pending.len() > 1)
@@ -241,14 +241,12 @@ impl Join {
                 .flatten();
             let next = single
                 .or_else(|| cheapest.find_map(|own| pending.iter().position(|it| it.0 == own)))
-                .or_else(|| most_promising(environment, &pending, &conditions, joined));
+                .or_else(|| most_promising(environment, &pending, &conditions.left, joined));
             let (own, _, relation) = pending.remove(next.unwrap_or(0));
             joined |= own;
-            let usable = conditions
-                .extract_if(.., |(set, _)| *set & !joined == 0)
-                .inspect(|(set, _)| runs_once &= set & owners.outer() == 0)
-                .map(|(_, it)| it)
-                .collect();
+            let usable = conditions.take(joined);
+            runs_once &= usable.iter().all(|(set, _)| set & owners.outer() == 0);
+            let usable = usable.into_iter().map(|(_, it)| it).collect();
             if let Some((order, slots)) = open.as_mut().zip(single.map(|_| relation.slots())) {
                 order.retain(|key| key.expr.as_slot().is_none_or(|it| !slots.contains(&it)));
             }
@@ -275,8 +273,31 @@ impl Join {
         }
         let plan = plan
             .unwrap_or_else(Plan::unit)
-            .filter(conditions.into_iter().map(|(_, it)| it).collect());
+            .filter(conditions.left.into_iter().map(|(_, it)| it).collect());
         (plan, is_ordered || wanted.order.is_empty())
+    }
+}
+
+/// The conditions of a join that its relations so far have not checked, each with the relations that it reads.
+struct Unchecked {
+    left: Vec<(Set, Expr)>,
+    /// The equalities that hold by now.
+    equalities: Vec<Expr>,
+}
+
+impl Unchecked {
+    fn new(conditions: impl Iterator<Item = (Set, Expr)>) -> Unchecked {
+        Unchecked { left: conditions.collect(), equalities: Vec::new() }
+    }
+
+    /// Removes those that read only joined relations, and returns the ones that have to be checked.
+    fn take(&mut self, joined: Set) -> Vec<(Set, Expr)> {
+        let mut usable: Vec<_> = self.left.extract_if(.., |(set, _)| *set & !joined == 0).collect();
+        let before = self.equalities.len();
+        let all = usable.iter().map(|it| &it.1);
+        self.equalities.extend(all.filter(|it| transitive::equated(it).is_some()).cloned());
+        transitive::drop_redundant(&mut usable, self.equalities[..before].iter());
+        usable
     }
 }
 

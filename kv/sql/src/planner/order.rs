@@ -10,9 +10,9 @@ use std::cmp::Ordering;
 use std::collections::BTreeMap;
 
 use self::step::Step;
-use super::Environment;
 use super::access::{self, Wanted};
 use super::cost::{Estimator, OUTER_ROWS, RETURNED_ROW};
+use super::{Environment, transitive};
 use crate::plan::{Estimate, Expr};
 
 pub(super) use self::member::{Member, Set, Source};
@@ -147,9 +147,10 @@ impl<'a> Search<'a> {
         let (joined, is_first) = (prefix.joined | own, prefix.order.is_empty());
         let before = prefix.joined & self.neighbours[at];
         let step = self.steps.entry((at, before, is_first)).or_insert_with(|| {
-            let usable =
-                self.conditions.iter().filter(|(set, _)| set & own != 0 && set & !joined == 0);
-            Step::new(self.environment, member, &usable.collect::<Vec<_>>(), is_first)
+            let ready = self.conditions.iter().filter(|(set, _)| set & !joined == 0);
+            let (mut usable, before): (Vec<_>, Vec<_>) = ready.partition(|(set, _)| set & own != 0);
+            transitive::drop_redundant(&mut usable, before.into_iter().map(|it| &it.1));
+            Step::new(self.environment, member, &usable, is_first)
         });
         let rows = (prefix.rows * step.fanout).max(1.0);
         Prefix {

@@ -54,6 +54,7 @@ impl Planner<'_> {
         let entries = with.iter().map(|it| CteEntry {
             cte: it.clone(),
             scopes,
+            declared_at: self.nodes,
             current_row: None,
             has_drawn: false,
             shared: None,

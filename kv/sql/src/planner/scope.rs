@@ -40,12 +40,14 @@ pub(super) enum Clause {
     Output,
 }
 
-/// A common table expression. It is planned anew for each reference, unless it draws random values.
+/// A common table expression. Its [references](super::cte) are planned one by one, or share its rows.
 #[derive(Clone)]
 pub(super) struct CteEntry {
     pub(super) cte: Arc<ast::Cte>,
     /// The number of scopes at its definition.
     pub(super) scopes: usize,
+    /// The size of the plan at that point.
+    pub(super) declared_at: usize,
     /// Within its own recursive step: the row from which others are derived.
     pub(super) current_row: Option<Vec<Arc<Field>>>,
     /// Whether a reference to it has drawn random values.

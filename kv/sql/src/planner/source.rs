@@ -39,6 +39,7 @@ impl Planner<'_> {
         join.conditions = simplify::conjuncts(std::mem::take(&mut join.conditions));
         let inner = join.relations.iter().filter(|it| !matches!(it, Relation::Optional(_)));
         join.conditions.extend(alternatives::filters(&join.conditions, inner.map(Relation::slots)));
+        join.conditions.extend(transitive::equalities(join));
         join.conditions.extend(transitive::ranges(join));
         for relation in &mut join.relations {
             match relation {
@@ -86,34 +87,6 @@ impl Planner<'_> {
                 planner.join(*kind, left, right, condition)
             }
         })
-    }
-
-    /// Resolves a reference to the common table expression at a position.
-    fn cte_reference(&mut self, at: usize, alias: &str) -> Result<Rows> {
-        let (entry, draws) = (self.ctes[at].clone(), self.draws);
-        if let Some(row) = &entry.current_row {
-            return self.current_row(&entry, row, alias);
-        }
-        if self.shared_ctes.contains(&entry.cte) {
-            let rows = self.opaque(alias, &[], |planner| planner.shared_cte(at));
-            // These rows are the same wherever they are read.
-            self.draws = draws;
-            return rows;
-        }
-        let is_select = matches!(entry.cte.query.body, ast::Body::Select(_));
-        let rows = if !self.scopes.is_empty() || entry.cte.is_recursive && !is_select {
-            self.opaque(alias, &[], |planner| planner.cte(at))?
-        } else {
-            // It sees only the names that were visible at its definition.
-            let later = self.ctes.split_off(at);
-            let rows = self.derived(&entry.cte.query, alias, &entry.cte.columns);
-            self.ctes.extend(later);
-            rows?
-        };
-        if self.draws > draws && std::mem::replace(&mut self.ctes[at].has_drawn, true) {
-            self.redrawn_ctes.push(entry.cte);
-        }
-        Ok(rows)
     }
 
     fn named(&mut self, name: &ast::TableName, alias: &str) -> Result<Rows> {
@@ -227,7 +200,7 @@ impl Planner<'_> {
     }
 
     /// Plans a query as one relation.
-    fn opaque(
+    pub(super) fn opaque(
         &mut self,
         alias: &str,
         columns: &[String],

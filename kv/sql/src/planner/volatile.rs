@@ -4,30 +4,15 @@ use std::sync::Arc;
 
 use super::Planner;
 use super::collation::strength;
-use super::join::{Opaque, planned};
 use super::scope::{Clause, find, ordinal};
 use crate::error::Result;
-use crate::plan::{Expr, Field, Operator, Plan, Query, Slot, Statement, Subquery, Test, slots_of};
+use crate::plan::{Expr, Operator, Plan, Query, Slot, Subquery, Test};
 use crate::syntax::ast;
 
 /// Slots, each with the expression that fills it.
 type Cells = Vec<(Slot, Expr)>;
 
 impl Planner<'_> {
-    /// Plans a statement. If it finds several references to a common table expression that draws random values, it begins again
-    /// and lets them share their rows. A single reference keeps its keys, limits and locks.
-    pub(crate) fn statement(&mut self, data: &ast::Data) -> Result<Statement> {
-        loop {
-            let statement = self.statement_once(data)?;
-            if self.redrawn_ctes.is_empty() {
-                return Ok(statement);
-            }
-            let shared_ctes = [&self.shared_ctes[..], &self.redrawn_ctes].concat();
-            let omitted_counters = self.omitted_counters.as_ref().map(|_| Vec::new());
-            *self = Planner { shared_ctes, omitted_counters, ..Planner::new(self.environment) };
-        }
-    }
-
     /// Plans an expression that compares a row several times, such as `BETWEEN`. If the row is volatile, the result is a
     /// subquery that evaluates it first.
     pub(super) fn with_operand(
@@ -82,25 +67,6 @@ impl Planner<'_> {
             }));
         }
         Ok((kept, keys))
-    }
-
-    /// Resolves a reference to the common table expression at a position, whose rows all references must share.
-    pub(super) fn shared_cte(&mut self, at: usize) -> Result<Opaque> {
-        let rows = match self.ctes[at].shared.clone() {
-            Some(rows) => rows,
-            None => {
-                let (rows, outer) = self.correlated(|planner| planner.cte(at))?;
-                let rows = Subquery::new(Query::of(rows, &self.environment), Test::Rows);
-                self.ctes[at].shared.insert(Arc::new(Subquery { outer, ..rows })).clone()
-            }
-        };
-        self.references.extend(&rows.outer);
-        let copy = |it: &Arc<Field>| {
-            let slot = self.field(&it.name, (it.ty.clone(), it.strength)).slot;
-            Arc::new(Field { slot, ..Field::clone(it) })
-        };
-        let fields: Vec<Arc<Field>> = rows.query.fields.iter().map(copy).collect();
-        Ok(planned(Query { plan: Plan::Shared { rows, slots: slots_of(&fields) }, fields }))
     }
 
     /// Replaces an expression by a new slot. Returns that slot with the expression.

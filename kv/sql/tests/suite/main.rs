@@ -8,6 +8,7 @@ mod charsets;
 mod claims;
 mod contention;
 mod costs;
+mod ctes;
 mod equivalents;
 mod flags;
 mod foreign_keys;

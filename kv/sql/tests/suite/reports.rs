@@ -35,6 +35,12 @@ const REPORTS: &[(&str, &str, usize)] = &[
         "(no rows)",
         2,
     ),
+    // The few rows of `b` lead to those of `a`, although no condition names both.
+    (
+        "SELECT COUNT(*) FROM users a, orders, users b WHERE a.id = total AND total = b.id AND b.name = 'u7' AND a.org = 1",
+        "0",
+        1,
+    ),
     // The scans of the later tables are no reason to give up the lookups in the second one.
     (
         "SELECT SUM(a.total + b.id + c.id) FROM users u LEFT JOIN orders a ON a.id = u.id \
@@ -90,6 +96,21 @@ fn a_join_of_many_tables_begins_with_its_rarest_rows() {
 }
 
 #[test]
+fn the_lookups_of_long_ranges_share_their_requests_unless_few_rows_are_needed() {
+    let mut shop = Shop::new(Options::default());
+    shop.measure(
+        "CREATE TABLE visits (user INT, day INT, n INT, PRIMARY KEY (user, day)); \
+         INSERT INTO visits SELECT a.id, b.id, 1 FROM users a, users b WHERE a.id <= 100 AND b.id <= 100; \
+         ANALYZE TABLE visits",
+    );
+    let join = "users LEFT JOIN visits ON user = id WHERE id <= 30";
+    let (result, requests, _) = shop.measure(&format!("SELECT SUM(n) FROM {join}"));
+    assert!(result == "3000" && requests < 10, "{result} in {requests} requests");
+    let (_, _, pairs) = shop.measure(&format!("SELECT n FROM {join} LIMIT 30"));
+    assert!(pairs < 3000, "{pairs} pairs");
+}
+
+#[test]
 fn unread_columns_take_no_memory() {
     let options = Options { query_bytes_max: 200_000, ..Options::default() };
     let server = Stores::new(64).server(options, |_| true);
@@ -116,7 +137,7 @@ fn random_report(rng: &mut StdRng) -> String {
     let other = pick(rng, &[&[own, own, own, "i", "id"]]);
     let (key, join) = (format!("x.{own} = y.{other}"), pick(rng, &[&["JOIN", "LEFT JOIN"]]));
     let test = pick(rng, &[&["IN", "NOT IN"]]);
-    let rows = match rng.random_range(0..6) {
+    let rows = match rng.random_range(0..8) {
         0 => format!("{join} t y ON [{key} AND {a} AND {c} OR {b} AND {key} AND {d}]"),
         1 => format!("{join} t y ON [{key}] WHERE [{a} AND {c} OR {b} AND {d}]"),
         2 => format!(
@@ -124,6 +145,13 @@ fn random_report(rng: &mut StdRng) -> String {
         ),
         3 => format!("WHERE x.{own} {test} (SELECT {other} FROM t y WHERE {c})"),
         4 => format!("WHERE x.{own} >= (SELECT MAX({other}) FROM t y WHERE {c}) OR {a}"),
+        5 | 6 => {
+            let [third, fourth] = [(); 2].map(|()| pick(rng, &[&[own, own, other, "i"]]));
+            format!(
+                "JOIN t y ON [{key} AND {c}] {join} t z ON [z.{third} = y.{other}] \
+                 JOIN t w ON [w.{fourth} = z.{third} AND w.id % 7 = 1] WHERE {a}"
+            )
+        }
         _ => format!("{join} t y ON [{key} AND {c}] {join} t z ON [z.i = y.id] WHERE {a}"),
     };
     format!("SELECT COUNT(*), SUM(x.id) FROM t x {rows}")
