@@ -17,6 +17,9 @@ const ROWS_PER_KEY: usize = 3;
 /// The number of rows in a hash table whose comparison costs about as much as scanning one.
 const COMPARED_PER_ROW: usize = 4;
 
+/// The cost of a lookup, in scanned rows, from which the probe of a table in a file is cheaper.
+const ROWS_PER_READ: usize = 16;
+
 /// The cost of lookups, in scanned rows, at which a hash table is first considered.
 const COST_MIN: usize = 1024;
 
@@ -38,7 +41,7 @@ impl<'a> Executor<'a> {
     ) -> Result<bool> {
         let table = match (self.cached(input, &hash.outer), &hash.lookup) {
             (Some(table), _) => table,
-            (None, None) => self.build_for(input, hash, Size::Any)?,
+            (None, None) => self.build_for(input, hash, Size::ANY)?,
             (None, Some(lookup)) if self.is_rehearsing => return self.run(lookup, consume),
             (None, Some(lookup)) => match self.build_if_cheaper(input, hash, lookup)? {
                 Some(table) => table,
@@ -98,6 +101,7 @@ impl<'a> Executor<'a> {
     /// doubled. So a join costs a small multiple of the better of both methods, even without statistics.
     ///
     /// A table is dropped if a probe would compare so many rows that a [finer lookup](Hash::has_finer_lookup) costs less.
+    /// Only lookups that read many rows give way to a table that does not fit in memory.
     fn build_if_cheaper(
         &mut self,
         input: &Plan,
@@ -114,17 +118,20 @@ impl<'a> Executor<'a> {
         }
         spent.tried = cost;
         let compared_max = COMPARED_PER_ROW * cost / spent.probes;
+        let may_spill = cost / spent.probes >= ROWS_PER_READ && !hash.has_finer_lookup;
         // The table may have grown a little.
         let limit = cost + cost / 2;
         if self.txn()?.is_serializable() {
             return Ok(None);
         }
-        match self.build_for(input, hash, Size::InMemory(limit)) {
+        let size = if may_spill { Size::AtMost(limit) } else { Size::InMemory(limit) };
+        match self.build_for(input, hash, size) {
             Ok(table)
                 if table.len < limit
                     && !(hash.has_finer_lookup && table.rows_per_key() > compared_max)
-                    && self.memory.check(self.resources.memory_max / 2).is_ok() =>
+                    && (may_spill || self.memory.check(self.resources.memory_max / 2).is_ok()) =>
             {
+ self.release_tables(lookup);
                 Ok(Some(table))
             }
             Err(error) if error.kind != Kind::OutOfMemory => Err(error),
@@ -136,14 +143,14 @@ impl<'a> Executor<'a> {
     fn build_for(&mut self, input: &Plan, hash: &Hash, size: Size) -> Result<Rc<HashTable>> {
         self.end_rehearsal()?;
         let keys = (&hash.build[..], hash.strict);
-        let table = self.build(input, keys, self.read_among(&hash.kept), &hash.outer, size)?;
-        if hash.outer.is_empty() && hash.lookup.is_none() {
+        let table = self.build(input, keys, self.read_among(&hash.kept), &hash.outer, size);
+        if hash.outer.is_empty() {
             self.release_tables(input);
         }
-        Ok(table)
+        table
     }
 
-    /// Drops the hash tables of the joins in a plan that has run for the last time.
+    /// Drops the hash tables of the joins in a plan that is not expected to run again.
     fn release_tables(&mut self, plan: &Plan) {
         if let Plan::Unary(input, Operator::Hash(_)) = plan {
             self.tables.remove(&ptr::from_ref(&**input));

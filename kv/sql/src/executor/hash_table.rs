@@ -38,7 +38,12 @@ pub(super) enum Size {
     /// At most this many. Building it fails if they do not fit in the statement's memory. On a server that is short of
     /// memory, rows with keys go to a file nevertheless.
     InMemory(usize),
-    Any,
+    /// At most this many, which may continue in a file.
+    AtMost(usize),
+}
+
+impl Size {
+    pub(super) const ANY: Size = Size::AtMost(usize::MAX);
 }
 
 /// Rows by their keys.
@@ -152,10 +157,11 @@ impl Executor<'_> {
         };
         let (earlier, mut sorter) = (std::mem::take(&mut self.scanned_tables), None);
         let mut buffer = Vec::new();
+        let (Size::InMemory(count_max) | Size::AtMost(count_max)) = size;
         let ended = self.run_ahead(plan, &[], &lookups_in(keys.0), &mut |executor| {
             let key = executor.hash_key_of(keys, &mut buffer)?;
             let spills = match size {
-                Size::Any => table.memory.is_beyond(MEMORY_SHARE),
+                Size::AtMost(_) => table.memory.is_beyond(MEMORY_SHARE),
                 Size::InMemory(_) => !keys.0.is_empty() && table.memory.crowds_server(),
             };
             if spills {
@@ -170,7 +176,7 @@ impl Executor<'_> {
                 }
             }
             table.len += 1;
-            Ok(size != Size::InMemory(table.len))
+            Ok(table.len < count_max)
         });
         table.scanned_tables = std::mem::replace(&mut self.scanned_tables, earlier);
         table.scanned_tables.iter().for_each(|it| self.note_scan(*it));

@@ -73,7 +73,7 @@ impl Executor<'_> {
             Test::Exists => Size::InMemory(1),
             Test::Scalar => Size::InMemory(2),
             Test::Any(_) if probes.is_some() || keyed.is_empty() => Size::InMemory(usize::MAX),
-            Test::Any(_) | Test::Rows => Size::Any,
+            Test::Any(_) | Test::Rows => Size::ANY,
         };
         let table =
             self.build(&query.plan, (&keys, keys.len()), slots_of(&query.fields), outer, size);

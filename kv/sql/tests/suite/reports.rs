@@ -95,17 +95,31 @@ fn a_join_of_many_tables_begins_with_its_rarest_rows() {
     assert_eq!((&*result, pairs), ("7", 1), "in {requests} requests");
 }
 
-#[test]
-fn the_lookups_of_long_ranges_share_their_requests_unless_few_rows_are_needed() {
-    let mut shop = Shop::new(Options::default());
+/// Returns a shop with a further table that has 100 rows for each of 100 users.
+fn with_visits(options: Options) -> Shop {
+    let mut shop = Shop::new(options);
     shop.measure(
         "CREATE TABLE visits (user INT, day INT, n INT, PRIMARY KEY (user, day)); \
-         INSERT INTO visits SELECT a.id, b.id, 1 FROM users a, users b WHERE a.id <= 100 AND b.id <= 100; \
+         INSERT INTO visits SELECT a.id, b.id, b.id FROM users a, users b WHERE a.id <= 100 AND b.id <= 100; \
          ANALYZE TABLE visits",
     );
+    shop
+}
+
+#[test]
+fn lookups_that_read_many_rows_give_way_to_a_table_in_a_file() {
+    let mut shop = with_visits(Options { query_bytes_max: 400_000, ..Options::default() });
+    let (result, _, pairs) = shop
+        .measure("SELECT COUNT(b.day) FROM visits a LEFT JOIN visits b ON b.user = a.day AND b.n = a.user");
+    assert!(result == "10000" && pairs < 100_000, "{result} after {pairs} pairs");
+}
+
+#[test]
+fn the_lookups_of_long_ranges_share_their_requests_unless_few_rows_are_needed() {
+    let mut shop = with_visits(Options::default());
     let join = "users LEFT JOIN visits ON user = id WHERE id <= 30";
     let (result, requests, _) = shop.measure(&format!("SELECT SUM(n) FROM {join}"));
-    assert!(result == "3000" && requests < 10, "{result} in {requests} requests");
+    assert!(result == "151500" && requests < 10, "{result} in {requests} requests");
     let (_, _, pairs) = shop.measure(&format!("SELECT n FROM {join} LIMIT 30"));
     assert!(pairs < 3000, "{pairs} pairs");
 }
