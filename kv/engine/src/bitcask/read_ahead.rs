@@ -144,3 +144,26 @@ fn extent(
     }
     None
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::index::Loader;
+    use crate::{Cf, Direction};
+
+    #[test]
+    fn a_window_ends_with_the_last_of_a_few_records() {
+        let (len, mut loader) = (record_len(1, 10), Loader::new());
+        let location = |at: u8| Location::new(NonZeroU32::MIN, 100 * u32::from(at), 10);
+        (0..200).for_each(|at| loader.push(Cf::Default, &[at], 1, location(at)));
+        let index = loader.finish(1);
+        let around = |first, keys: Range<u8>, way, window| {
+            let keys = crate::Range::new(vec![keys.start], vec![keys.end]);
+            extent(index.cursor(Cf::Default, 1, keys, way), location(first), len, &window)
+        };
+        assert_eq!(around(5, 6..9, Direction::Forward, 500..9000), Some(500..800 + len));
+        assert_eq!(around(5, 2..5, Direction::Backward, 0..500 + len), Some(200..500 + len));
+        assert_eq!(around(5, 6..9, Direction::Forward, 500..800), None, "one lies outside");
+        assert_eq!(around(5, 6..199, Direction::Forward, 500..90_000), None, "they are too many");
+    }
+}
