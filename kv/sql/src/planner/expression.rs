@@ -6,7 +6,7 @@ use super::operand::{
     as_json, as_number, as_text, before_text, call, map_results, operand_columns, read,
 };
 use super::parameter::Among;
-use super::quotient::{combined, is_rounding, unrounded};
+use super::quotient::{combined, drops_digits, unrounded};
 use super::scope::Scope;
 use super::{Planner, folding};
 use crate::datum::{Charset, Collation, Context, Type, Value};
@@ -212,7 +212,7 @@ impl Planner<'_> {
                     other => other,
                 });
                 // The cast is doubled so that `unrounded` does not take it for an implicit rounding and remove it.
-                Ok(if is_rounding(&cast) { convert(cast) } else { cast })
+                Ok(if drops_digits(&cast) { convert(cast) } else { cast })
             }
             _ => {
                 let operand = self.expr(operand)?;

@@ -27,6 +27,31 @@ fn constant_arithmetic_is_converted_for_a_date_also_in_a_reused_plan() {
 }
 
 #[test]
+fn averages_and_the_quotients_of_subqueries_keep_their_extra_digits_in_arithmetic() {
+    assert_equivalent(&[
+        ("SELECT (SELECT a / 3 FROM f WHERE id = 1) * 100", "SELECT 33.3333"),
+        ("SELECT COALESCE((SELECT a / 3 FROM f WHERE id = 1), 0) * 100", "SELECT 33.3333"),
+        ("SELECT COALESCE(AVG(f.id), 0) * 100 FROM f, f g WHERE f.id <= g.id", "SELECT 133.3333"),
+        (
+            "SELECT COALESCE(CAST(AVG(f.id) AS DECIMAL(65, 4)), 0) * 100 FROM f, f g WHERE f.id <= g.id",
+            "SELECT 133.3300",
+        ),
+        (
+            "SELECT 100 * (SELECT AVG(id) FROM (SELECT 1 id UNION ALL SELECT id FROM f) d)",
+            "SELECT 133.3333",
+        ),
+        (
+            "SELECT SUM((SELECT IF(a, id / 3, 0) FROM f WHERE id = 1 AND g.id LIMIT 1)) FROM f g",
+            "SELECT 0.6667",
+        ),
+        (
+            "SELECT (SELECT CAST(a / 3 AS DECIMAL(65, 4)) FROM f WHERE id = 1) * 100",
+            "SELECT 33.3300",
+        ),
+    ]);
+}
+
+#[test]
 fn the_totals_of_a_rollup_make_a_constant_key_null() {
     let expected = "SELECT IF(id, 'x', '') l, a, COUNT(*) FROM f GROUP BY l, a WITH ROLLUP";
     assert_equivalent(&[
