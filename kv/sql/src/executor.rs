@@ -23,6 +23,7 @@ mod eval;
 mod explain;
 mod fetched;
 mod file;
+mod first_pages;
 mod foreign_keys;
 mod group;
 mod hash;
@@ -128,6 +129,8 @@ pub(crate) struct Executor<'a> {
     lookups: HashMap<*const Plan, hash::Spent>,
     /// The pairs that were fetched for lookups, by the address of their scan and their rank.
     ahead: HashMap<(*const Scan, usize), fetched::Ahead>,
+    /// The scans whose lookups are too long to be fetched whole, and get their [first pages](first_pages).
+    long_scans: HashMap<*const Scan, first_pages::Begun>,
     is_rehearsing: bool,
     idle: fetched::Idle,
     /// The [runtime filters](runtime_filter) of joins, by the address of their scan; `None` after the join's first run.
@@ -186,6 +189,7 @@ impl<'a> Executor<'a> {
             too_large: HashMap::new(),
             lookups: HashMap::new(),
             ahead: HashMap::new(),
+            long_scans: HashMap::new(),
             is_rehearsing: false,
             idle: fetched::Idle::default(),
             join_filters: HashMap::new(),

@@ -32,7 +32,7 @@ use crate::memory_pool::MemoryPool;
 use crate::spill::TempSpace;
 
 pub(crate) use commit::Outcome;
-pub(crate) use cursor::Cursor;
+pub(crate) use cursor::{Cursor, Start};
 pub(crate) use interrupt::Interrupt;
 pub(crate) use local::LocalRows;
 pub(crate) use named_locks::NamedLocks;

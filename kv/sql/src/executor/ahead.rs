@@ -10,12 +10,11 @@
 
 use std::ptr;
 
-use super::fetched::{Ahead, PAIRS_MAX, is_full};
+use super::fetched::{Ahead, Needs, PAIRS_MAX, is_full};
 use super::memory::Reservation;
 use super::rehearsal::Rehearsed;
 use super::runtime_filter::{self, Filterable};
-use super::{Consumer, Executor};
-use crate::codec::range::KeyRange;
+use super::{Consumer, Executor, first_pages};
 use crate::datum::Value;
 use crate::error::{Error, Result};
 use crate::plan::{Expr, Lookup, Plan, RANKS, Scan, Slot};
@@ -44,6 +43,15 @@ struct Batch<'l, 'p> {
     /// The number of the statement's warnings that are not held back.
     warnings: usize,
     memory: Reservation,
+}
+
+/// Result of the fetch of one lookup.
+enum Fetch {
+    Done(Ahead),
+    /// Its rehearsal was [incomplete](Rehearsed::Incomplete).
+    Incomplete,
+    /// Its pairs do not fit in memory.
+    TooLarge,
 }
 
 impl<'a> Executor<'a> {
@@ -206,21 +214,12 @@ impl<'a> Executor<'a> {
             {
                 continue;
             }
-            let found = match lookup.is_indirect() {
-                true => self.rehearse(lookup, &batch.slots, rows)?,
-                false => {
-                    Rehearsed::Ranges(self.ranges_for(lookup.scan, &batch.slots, rows), rows.len())
-                }
-            };
             let before = self.txn()?.requests;
-            let ahead = match found {
-                Rehearsed::Ranges(ranges, count) => {
-                    self.fetch(lookup.scan, ranges, count, batch.is_limited)?
-                }
-                Rehearsed::Useless => Some(Ahead::Wide),
-                Rehearsed::Incomplete => continue,
+            let ahead = match self.fetch_lookup(batch, lookup, rows)? {
+                Fetch::Done(ahead) => ahead,
+                Fetch::Incomplete => continue,
+                Fetch::TooLarge => return Ok(false),
             };
-            let Some(ahead) = ahead else { return Ok(false) };
             let requests = (self.txn()?.requests - before) as usize;
             if let (Some(input), Ahead::Fetched(fetched)) =
                 (lookup.hashed.or(lookup.subquery), &ahead)
@@ -238,23 +237,52 @@ impl<'a> Executor<'a> {
         Ok(true)
     }
 
-    /// Returns the ranges of a scan for some rows. The scan itself reports what is wrong with a key.
-    fn ranges_for(
+    fn fetch_lookup(
+        &mut self,
+        batch: &Batch<'_, '_>,
+        lookup @ Lookup { scan, .. }: &Lookup<'_>,
+        rows: &[(Vec<Value>, Vec<Error>)],
+    ) -> Result<Fetch> {
+        let found = match lookup.is_indirect() {
+            true => self.rehearse(lookup, &batch.slots, rows)?,
+            false => Rehearsed::Needs(self.needs_of(scan, &batch.slots, rows), rows.len()),
+        };
+        let ahead = match found {
+            Rehearsed::Needs(Needs::Ranges(ranges), count) => {
+                match self.fetch(scan, ranges, count, batch.is_limited)? {
+                    Some(Ahead::Wide) if first_pages::may_end_early(scan) => {
+                        self.long_scans.entry(*scan).or_default();
+                        return self.fetch_lookup(batch, lookup, rows);
+                    }
+                    ahead => ahead,
+                }
+            }
+            Rehearsed::Needs(Needs::FirstPages(cursors), _) => {
+                self.fetch_first_pages(scan, cursors)?.map(Ahead::Fetched)
+            }
+            Rehearsed::Useless => Some(Ahead::Wide),
+            Rehearsed::Incomplete => return Ok(Fetch::Incomplete),
+        };
+        Ok(ahead.map_or(Fetch::TooLarge, Fetch::Done))
+    }
+
+    /// Returns the reads of a scan for some rows. The scan itself reports what is wrong with a key.
+    fn needs_of(
         &mut self,
         scan: &Scan,
         slots: &[Slot],
         rows: &[(Vec<Value>, Vec<Error>)],
-    ) -> Vec<KeyRange> {
-        let (mut ranges, warnings) = (Vec::new(), self.warnings.len());
+    ) -> Needs {
+        let (mut needs, mut ranges, warnings) = (self.no_needs(scan), 0, self.warnings.len());
         for (row, _) in rows {
             self.restore(slots, row);
-            ranges.extend(self.key_ranges(scan).unwrap_or_default());
-            if ranges.len() > PAIRS_MAX * BATCH_MAX {
+            ranges += self.add_needs(scan, &mut needs).unwrap_or_default();
+            if ranges > PAIRS_MAX * BATCH_MAX {
                 break;
             }
         }
         self.warnings.truncate(warnings);
-        ranges
+        needs
     }
 }
 

@@ -13,6 +13,7 @@ use crate::codec::range::{self, KeyRange};
 use crate::error::Result;
 use crate::plan::{RANKS, Scan};
 use crate::store::rows::checked;
+use crate::store::{Cursor, Start};
 
 /// Average number of pairs of a lookup from which it is worth a round trip of its own.
 pub(super) const PAIRS_MAX: usize = 64;
@@ -42,7 +43,15 @@ pub(super) struct Fetched {
     pairs: Pairs,
     /// Keys that are read one by one: whole keys of the scan, and the rows of its index entries.
     values: HashMap<Bytes, Option<Bytes>>,
-    memory: Reservation,
+    /// The cursors that have their [first pages](super::first_pages).
+    pub(super) cursors: HashMap<Start, Cursor>,
+    pub(super) memory: Reservation,
+}
+
+/// The reads of some runs of a scan.
+pub(super) enum Needs {
+    Ranges(Vec<KeyRange>),
+    FirstPages(Vec<Cursor>),
 }
 
 /// The scans that have not run since their pairs were last fetched. Their subquery may have its results cached, or stand in a
@@ -75,9 +84,18 @@ impl Idle {
 }
 
 impl Fetched {
+    pub(super) fn new(memory: Reservation) -> Fetched {
+        let (values, cursors) = (HashMap::new(), HashMap::new());
+        Fetched { ranges: Vec::new(), pairs: Vec::new(), values, cursors, memory }
+    }
+
     /// Returns the number of scanned pairs, and that of the keys and ranges that were asked for.
     pub(super) fn counts(&self) -> (usize, usize) {
-        (self.pairs.len(), self.values.len() + self.ranges.len())
+        (self.scanned().count(), self.values.len() + self.ranges.len())
+    }
+
+    fn scanned(&self) -> impl Iterator<Item = &(Bytes, Bytes)> {
+        self.pairs.iter().chain(self.cursors.values().flat_map(Cursor::arrived))
     }
 
     /// Returns the pairs of some ranges in ascending order, if it has them all.
@@ -111,7 +129,7 @@ impl Executor<'_> {
         keys.iter().map(|key| values.get(key).cloned()).collect()
     }
 
-    fn fetched(&self, scan: &Scan) -> Option<&Fetched> {
+    pub(super) fn fetched(&self, scan: &Scan) -> Option<&Fetched> {
         self.fetched_among(scan, 0..RANKS)
     }
 
@@ -123,6 +141,25 @@ impl Executor<'_> {
         })
     }
 
+    /// Returns an empty list of the reads that a batch should make for a scan.
+    pub(super) fn no_needs(&self, scan: &Scan) -> Needs {
+        match self.long_scans.contains_key(&ptr::from_ref(scan)) {
+            true => Needs::FirstPages(Vec::new()),
+            false => Needs::Ranges(Vec::new()),
+        }
+    }
+
+    /// Adds the reads of a scan for the row in the slots, and returns the number of its ranges.
+    pub(super) fn add_needs(&mut self, scan: &Scan, needs: &mut Needs) -> Result<usize> {
+        let ranges = self.key_ranges(scan)?;
+        let count = ranges.len();
+        match needs {
+            Needs::Ranges(all) => all.extend(ranges),
+            Needs::FirstPages(all) => all.extend(self.single_cursor(scan, ranges)?),
+        }
+        Ok(count)
+    }
+
     /// Reads the ranges of a number of lookups, and the rows of index entries. `None` if they do not fit in memory.
     /// `is_limited` says that the consumer may stop after the first few.
     pub(super) fn fetch(
@@ -132,19 +169,12 @@ impl Executor<'_> {
         lookups: usize,
         is_limited: bool,
     ) -> Result<Option<Ahead>> {
-        let mut fetched = Fetched {
-            ranges: Vec::new(),
-            pairs: Vec::new(),
-            values: HashMap::new(),
-            memory: self.memory.sibling(),
-        };
-        let needs_rows = scan.index.is_some() && !self.is_covered(scan);
-        let handles: Vec<Bytes> = if scan.is_point_get() {
+        let mut fetched = Fetched::new(self.memory.sibling());
+        if scan.is_point_get() {
             let keys = ranges.into_iter().filter_map(|it| checked(it.start.into()).ok());
             if !self.fetch_values(keys.collect(), &mut fetched)? {
                 return Ok(None);
             }
-            fetched.values.values().flatten().filter(|_| needs_rows).cloned().collect()
         } else {
             fetched.ranges = joined(ranges);
             let mut cursor = self.lookup_cursor(scan, fetched.ranges.clone())?;
@@ -161,15 +191,22 @@ impl Executor<'_> {
                     return Ok(is_wide.then_some(Ahead::Wide));
                 }
             }
-            fetched.pairs.iter().filter(|_| needs_rows).map(|(_, it)| it.clone()).collect()
-        };
-        if needs_rows {
-            let keys = handles.iter().map(|it| key::row_key(scan.source.table.id, it).into());
-            if !self.fetch_values(keys.collect(), &mut fetched)? {
-                return Ok(None);
-            }
         }
-        Ok(Some(Ahead::Fetched(fetched)))
+        Ok(self.with_rows(scan, fetched)?.map(Ahead::Fetched))
+    }
+
+    /// Adds the rows of fetched index entries, if the scan needs them. `None` if they do not fit in memory.
+    pub(super) fn with_rows(
+        &mut self,
+        scan: &Scan,
+        mut fetched: Fetched,
+    ) -> Result<Option<Fetched>> {
+        if scan.index.is_none() || self.is_covered(scan) {
+            return Ok(Some(fetched));
+        }
+        let handles = fetched.values.values().flatten().chain(fetched.scanned().map(|it| &it.1));
+        let keys = handles.map(|it| key::row_key(scan.source.table.id, it).into()).collect();
+        Ok(self.fetch_values(keys, &mut fetched)?.then_some(fetched))
     }
 
     /// Returns `false` if the values do not fit in memory.

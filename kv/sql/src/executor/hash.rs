@@ -131,7 +131,7 @@ impl<'a> Executor<'a> {
                     && !(hash.has_finer_lookup && table.rows_per_key() > compared_max)
                     && (may_spill || self.memory.check(self.resources.memory_max / 2).is_ok()) =>
             {
- self.release_tables(lookup);
+                self.release_tables(lookup);
                 Ok(Some(table))
             }
             Err(error) if error.kind != Kind::OutOfMemory => Err(error),

@@ -6,8 +6,8 @@
 //!
 //! A rehearsal leaves no trace: it takes no lock, and its cached rows, warnings and errors are dropped.
 
+use super::fetched::Needs;
 use super::{Consumer, Executor};
-use crate::codec::range::KeyRange;
 use crate::datum::Value;
 use crate::error::{Error, Result};
 use crate::plan::{Lookup, Plan, Slot};
@@ -17,8 +17,8 @@ const ROWS_MAX: usize = 64;
 
 /// Result of a rehearsal.
 pub(super) enum Rehearsed {
-    /// The ranges of a number of lookups.
-    Ranges(Vec<KeyRange>, usize),
+    /// The reads of a number of lookups.
+    Needs(Needs, usize),
     /// The left side has too many rows, or has effects.
     Useless,
     /// It has met an error, or needed something that is not in memory. The next batch may do better.
@@ -26,7 +26,7 @@ pub(super) enum Rehearsed {
 }
 
 impl<'a> Executor<'a> {
-    /// Collects the ranges that a lookup is going to read for some rows of these slots.
+    /// Collects the reads that a lookup is going to make for some rows of these slots.
     pub(super) fn rehearse(
         &mut self,
         Lookup { lefts, scan, .. }: &Lookup<'_>,
@@ -37,14 +37,12 @@ impl<'a> Executor<'a> {
             return Ok(Rehearsed::Useless);
         }
         let (profile, scanned, warnings) = (self.profile.take(), self.scanned, self.warnings.len());
-        let (mut ranges, mut lookups) = (Vec::new(), 0);
+        let (mut needs, mut lookups) = (self.no_needs(scan), 0);
         self.is_rehearsing = true;
         let is_whole = self.each(rows, |executor, (row, _)| {
             executor.restore(slots, row);
             executor.run_nested(lefts, &mut |executor| {
-                let own = executor.key_ranges(scan)?;
-                lookups += own.len();
-                ranges.extend(own);
+                lookups += executor.add_needs(scan, &mut needs)?;
                 Ok(lookups <= ROWS_MAX * rows.len())
             })
         });
@@ -52,7 +50,7 @@ impl<'a> Executor<'a> {
         self.warnings.truncate(warnings);
         self.tables.retain(|_, it| !it.is_rehearsed);
         match is_whole {
-            Ok(true) => Ok(Rehearsed::Ranges(ranges, lookups)),
+            Ok(true) => Ok(Rehearsed::Needs(needs, lookups)),
             Ok(false) => Ok(Rehearsed::Useless),
             Err(error) if error.is_of_row() => Ok(Rehearsed::Incomplete),
             Err(error) => Err(error),

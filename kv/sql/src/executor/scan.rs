@@ -70,8 +70,8 @@ impl<'a> Executor<'a> {
                 None => self.each_fetch(scan, &keys, get),
             };
         };
-        let mut cursor = Cursor::over(ranges, scan.is_reverse, scan.expected);
-        self.push_down(scan, &span, &mut cursor, 0)?;
+        let cursor = self.cursor(scan, &span, ranges)?;
+        let mut cursor = self.fetched_cursor(scan, &cursor).unwrap_or(cursor);
         let (mut pages, mut rows) = (0_usize, 0);
         while let Some(pairs) = cursor.next_page(self.txn()?)? {
             if !self.produce_all(scan, &pairs, consume)? {
@@ -84,6 +84,17 @@ impl<'a> Executor<'a> {
             }
         }
         Ok(true)
+    }
+
+    /// Returns a cursor over the ranges of a scan, which are in its order and lie within `span`.
+    pub(super) fn cursor(
+        &mut self,
+        scan: &Scan,
+        span: &KeyRange,
+        ranges: Vec<KeyRange>,
+    ) -> Result<Cursor> {
+        let mut cursor = Cursor::over(ranges, scan.is_reverse, scan.expected);
+        self.push_down(scan, span, &mut cursor, 0).map(|()| cursor)
     }
 
     /// Sets the program that a cursor sends to the stores, if one saves work. `span` covers all ranges of the scan.

@@ -56,6 +56,9 @@ pub(crate) struct Cursor {
     requests: u64,
 }
 
+/// The bounds and the program of a cursor's only range. Of two cursors of a scan, those with one start read the same pages.
+pub(crate) type Start = (Bytes, Bytes, Option<Bytes>);
+
 /// A range that is read by one request after the other.
 #[derive(Default)]
 struct Lane {
@@ -175,6 +178,51 @@ impl Cursor {
             pairs.extend(self.take_page(txn)?);
         }
         Ok(Some(pairs))
+    }
+
+    /// Returns the start of a new cursor, if it has one range.
+    pub(crate) fn start(&self) -> Option<Start> {
+        let Range { start, end } = &self.lanes.front().filter(|_| !self.has_several_ranges())?.rest;
+        Some((start.clone(), end.clone(), self.program.clone()))
+    }
+
+    /// Reads the first page of some new cursors with one range each, all at the same time. No request is left in flight.
+    pub(crate) fn read_first_pages(cursors: &mut [&mut Cursor], txn: &mut Txn) -> Result<()> {
+        let ts = txn.snapshot()?;
+        let fetched = txn.wait(poll_fn(|context| {
+            let mut is_pending = false;
+            for cursor in cursors.iter_mut() {
+                is_pending |= cursor.poll(&txn.store, ts, context)?.is_pending();
+            }
+            if is_pending { Poll::Pending } else { Poll::Ready(Ok(())) }
+        }));
+        txn.requests += cursors.iter_mut().map(|it| std::mem::take(&mut it.requests)).sum::<u64>();
+        fetched
+    }
+
+    /// Returns a copy of a cursor that has no request in flight.
+    pub(crate) fn copy(&self) -> Cursor {
+        let lane = |it: &Lane| {
+            assert!(it.request.is_none(), "a request cannot be copied");
+            let (rest, pages) = (it.rest.clone(), it.pages.clone());
+            Lane { rest, request: None, bundled: Vec::new(), pages, ..*it }
+        };
+        Cursor {
+            lanes: self.lanes.iter().map(lane).collect(),
+            program: self.program.clone(),
+            ..*self
+        }
+    }
+
+    /// Returns the pairs that have arrived and were not taken yet, without the transaction's own writes.
+    pub(crate) fn arrived(&self) -> impl Iterator<Item = &(Bytes, Bytes)> {
+        self.lanes.iter().flat_map(|it| &it.pages).flat_map(|it| &it.1)
+    }
+
+    /// Returns the approximate memory of its pages and its program.
+    pub(crate) fn bytes(&self) -> usize {
+        let lanes = self.lanes.iter().map(|it| size_of::<Lane>() + it.bytes);
+        lanes.sum::<usize>() + self.program.as_ref().map_or(0, Bytes::len)
     }
 
     /// Drops the first lanes if they are finished. Returns whether one is left.

@@ -12,6 +12,7 @@ mod ctes;
 mod equivalents;
 mod flags;
 mod foreign_keys;
+mod histories;
 mod json_keys;
 mod large;
 mod limits;

@@ -109,8 +109,9 @@ fn with_visits(options: Options) -> Shop {
 #[test]
 fn lookups_that_read_many_rows_give_way_to_a_table_in_a_file() {
     let mut shop = with_visits(Options { query_bytes_max: 400_000, ..Options::default() });
-    let (result, _, pairs) = shop
-        .measure("SELECT COUNT(b.day) FROM visits a LEFT JOIN visits b ON b.user = a.day AND b.n = a.user");
+    let (result, _, pairs) = shop.measure(
+        "SELECT COUNT(b.day) FROM visits a LEFT JOIN visits b ON b.user = a.day AND b.n = a.user",
+    );
     assert!(result == "10000" && pairs < 100_000, "{result} after {pairs} pairs");
 }
 

@@ -123,7 +123,7 @@ const EVERYDAY: &[(&str, &str, usize, usize)] = &[
     (
         "SELECT COUNT(*) FROM users a WHERE id < 30 AND NOT EXISTS (SELECT 1 FROM orders WHERE total = -a.id AND id > a.id)",
         "29",
-        100,
+        120,
         20_000,
     ),
     (

@@ -295,7 +295,9 @@ impl<F: Fn(Event<'_>) -> bool + Send + Sync> Cluster for Link<F> {
         }
     }
 
-    fn spawn(&self, mut task: Pending<'static, ()>) {
+    fn spawn(&self, task: Pending<'static, ()>) {
+        // Its caller may have used up the runtime's budget, and nobody would poll it again.
+        let mut task = std::pin::pin!(tokio::task::coop::unconstrained(task));
         let _ = task.as_mut().poll(&mut Context::from_waker(Waker::noop()));
     }
 }
