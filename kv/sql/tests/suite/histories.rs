@@ -12,8 +12,8 @@ const SUBQUERIES: &[&str] = &[
     "SELECT MIN(sensor) FROM readings WHERE sensor > s.id",
     // Through an index, and with a filter that differs for equal ranges.
     "SELECT note FROM readings WHERE n > 100 * s.id ORDER BY n LIMIT 1",
-    "SELECT n FROM readings WHERE sensor = s.id % 2 + 1 AND n % 100 > s.id ORDER BY at LIMIT 1",
-    "SELECT COUNT(*) FROM readings WHERE sensor < s.id % 3 + 2 AND n % 30 = s.id",
+    "SELECT n FROM readings WHERE sensor > s.id % 2 AND n % 100 = s.id ORDER BY sensor, at LIMIT 1",
+    "SELECT COUNT(*) FROM readings WHERE sensor > s.id % 3 AND n % 30 = s.id",
     // Their rows give further keys.
     "SELECT note FROM readings WHERE sensor = s.id AND at = (SELECT MAX(at) FROM readings WHERE sensor = s.id)",
 ];

@@ -41,6 +41,13 @@ const REPORTS: &[(&str, &str, usize)] = &[
         "0",
         1,
     ),
+    // Nothing says that both ids are equal.
+    (
+        "SELECT COUNT(o.id) FROM users a JOIN users b ON b.id = a.id + 1 \
+         LEFT JOIN orders o ON o.id = a.id AND o.id = b.id WHERE a.id < 9",
+        "0",
+        8,
+    ),
     // The scans of the later tables are no reason to give up the lookups in the second one.
     (
         "SELECT SUM(a.total + b.id + c.id) FROM users u LEFT JOIN orders a ON a.id = u.id \
