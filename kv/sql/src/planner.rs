@@ -11,6 +11,7 @@ mod conversion;
 mod cost;
 mod cte;
 mod destination;
+mod equality;
 mod folding;
 mod grouping;
 mod join;

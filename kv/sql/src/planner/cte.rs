@@ -180,8 +180,8 @@ impl Unplanned for Observed {
         wanted: Wanted<'_>,
     ) -> (Plan, bool) {
         let (plan, is_ordered) = self.query.plan_for(environment, wanted);
-        self.reference
-            .note(&plan, self.has_conditions || wanted.limit.and(plan.expected()).is_some());
+        let stops_early = wanted.limit.is_some() && is_ordered;
+        self.reference.note(&plan, self.has_conditions || stops_early);
         (plan, is_ordered)
     }
 

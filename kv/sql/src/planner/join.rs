@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use super::access::{self, Wanted};
 use super::order::{self, Member, Set, Source};
-use super::{Environment, simplify, transitive};
+use super::{Environment, equality, simplify};
 use crate::plan::{Estimate, Expr, Field, Plan, Query, Scan, Slot, TableRef, listed_operand};
 use crate::syntax::ast::Comparison;
 
@@ -295,8 +295,8 @@ impl Unchecked {
         let mut usable: Vec<_> = self.left.extract_if(.., |(set, _)| *set & !joined == 0).collect();
         let before = self.equalities.len();
         let all = usable.iter().map(|it| &it.1);
-        self.equalities.extend(all.filter(|it| transitive::equated(it).is_some()).cloned());
-        transitive::drop_redundant(&mut usable, self.equalities[..before].iter());
+        self.equalities.extend(all.filter(|it| equality::equated(it).is_some()).cloned());
+        equality::drop_redundant(&mut usable, self.equalities[..before].iter());
         usable
     }
 }

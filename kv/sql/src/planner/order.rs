@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 use self::step::Step;
 use super::access::{self, Wanted};
 use super::cost::{Estimator, OUTER_ROWS, RETURNED_ROW};
-use super::{Environment, transitive};
+use super::{Environment, equality};
 use crate::plan::{Estimate, Expr};
 
 pub(super) use self::member::{Member, Set, Source};
@@ -149,7 +149,7 @@ impl<'a> Search<'a> {
         let step = self.steps.entry((at, before, is_first)).or_insert_with(|| {
             let ready = self.conditions.iter().filter(|(set, _)| set & !joined == 0);
             let (mut usable, before): (Vec<_>, Vec<_>) = ready.partition(|(set, _)| set & own != 0);
-            transitive::drop_redundant(&mut usable, before.into_iter().map(|it| &it.1));
+            equality::drop_redundant(&mut usable, before.into_iter().map(|it| &it.1));
             Step::new(self.environment, member, &usable, is_first)
         });
         let rows = (prefix.rows * step.fanout).max(1.0);

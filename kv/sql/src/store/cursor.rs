@@ -180,10 +180,10 @@ impl Cursor {
         Ok(Some(pairs))
     }
 
-    /// Returns the start of a new cursor, if it has one range.
+    /// Returns the start of a new cursor, if it has one range with keys.
     pub(crate) fn start(&self) -> Option<Start> {
         let Range { start, end } = &self.lanes.front().filter(|_| !self.has_several_ranges())?.rest;
-        Some((start.clone(), end.clone(), self.program.clone()))
+        (start < end).then(|| (start.clone(), end.clone(), self.program.clone()))
     }
 
     /// Reads the first page of some new cursors with one range each, all at the same time. No request is left in flight.

@@ -60,6 +60,13 @@ fn references_share_the_rows_that_each_would_compute() {
 }
 
 #[test]
+fn a_limit_ends_each_reference_to_an_endless_recursion() {
+    let query = "WITH RECURSIVE r (n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM r) \
+                 (SELECT n FROM r LIMIT 2) UNION ALL (SELECT -n FROM r LIMIT 1)";
+    assert_eq!(Shop::new(Options::default()).measure(query).0, "1\n2\n-1");
+}
+
+#[test]
 fn shared_rows_are_computed_anew_in_each_run_of_a_plan() {
     let mut shop = Shop::new(Options::default());
     let query = |org| {
