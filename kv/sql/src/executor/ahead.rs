@@ -257,10 +257,11 @@ impl<'a> Executor<'a> {
                     ahead => ahead,
                 }
             }
-            Rehearsed::Needs(Needs::FirstPages(cursors), _) => {
+            Rehearsed::Needs(Needs::FirstPages(cursors), _) if !cursors.is_empty() => {
                 self.fetch_first_pages(scan, cursors)?.map(Ahead::Fetched)
             }
-            Rehearsed::Useless => Some(Ahead::Wide),
+            // Lookups of several ranges have no single first page.
+            Rehearsed::Needs(..) | Rehearsed::Useless => Some(Ahead::Wide),
             Rehearsed::Incomplete => return Ok(Fetch::Incomplete),
         };
         Ok(ahead.map_or(Fetch::TooLarge, Fetch::Done))

@@ -220,7 +220,7 @@ impl<'a> Executor<'a> {
             None => self.txn()?.get_many(&keys)?,
         };
         self.resources.store.widths.note(table, &rows);
-        // A range has the rows of one snapshot, so that its entries need no check.
+        // The entries and the rows are of one snapshot, so they agree.
         if !source.is_locking && !scan.is_point_get() && !self.has_written_rows(source)? {
             let pairs = keys.into_iter().zip(rows).filter_map(|(key, row)| Some((key, row?)));
             return self.each(pairs, |executor, (key, stored)| {
