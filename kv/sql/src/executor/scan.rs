@@ -73,7 +73,7 @@ impl<'a> Executor<'a> {
         let cursor = self.cursor(scan, &span, ranges)?;
         let mut cursor = self.fetched_cursor(scan, &cursor).unwrap_or(cursor);
         let (mut pages, mut rows) = (0_usize, 0);
-        while let Some(pairs) = cursor.next_page(self.txn()?)? {
+        while let Some(pairs) = self.next_page(&mut cursor)? {
             if !self.produce_all(scan, &pairs, consume)? {
                 return Ok(false);
             }
@@ -84,6 +84,14 @@ impl<'a> Executor<'a> {
             }
         }
         Ok(true)
+    }
+
+    /// Returns the next pairs of a cursor. A rehearsal gets only those that were fetched.
+    fn next_page(&mut self, cursor: &mut Cursor) -> Result<Option<Vec<(Bytes, Bytes)>>> {
+        if cursor.has_more() && !cursor.has_page() {
+            self.end_rehearsal()?;
+        }
+        cursor.next_page(self.txn()?)
     }
 
     /// Returns a cursor over the ranges of a scan, which are in its order and lie within `span`.

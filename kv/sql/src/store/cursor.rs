@@ -173,7 +173,7 @@ impl Cursor {
             (PAGE_MAX.min(self.page_size * 4), self.patience.saturating_sub(1));
         // Small pages that are there already are joined, so that an index's rows are fetched together.
         let mut pairs = self.take_page(txn)?;
-        while pairs.len() < BATCH_KEYS && self.has_more() && !self.lanes[0].pages.is_empty() {
+        while pairs.len() < BATCH_KEYS && self.has_page() {
             txn.options.interrupt.check()?;
             pairs.extend(self.take_page(txn)?);
         }
@@ -223,6 +223,11 @@ impl Cursor {
     pub(crate) fn bytes(&self) -> usize {
         let lanes = self.lanes.iter().map(|it| size_of::<Lane>() + it.bytes);
         lanes.sum::<usize>() + self.program.as_ref().map_or(0, Bytes::len)
+    }
+
+    /// Whether the next page has arrived.
+    pub(crate) fn has_page(&mut self) -> bool {
+        self.has_more() && !self.lanes[0].pages.is_empty()
     }
 
     /// Drops the first lanes if they are finished. Returns whether one is left.

@@ -50,6 +50,23 @@ fn no_lookup_waits_for_a_request_of_its_own() {
     }
 }
 
+#[test]
+fn a_rehearsal_reads_no_further_than_the_first_pages() {
+    let inner = "SELECT id FROM sensors WHERE id = r.at - 150";
+    let query = format!(
+        "EXPLAIN ANALYZE SELECT (SELECT at FROM readings r WHERE sensor = s.id AND n % 50 + at > ({inner}) + 190 \
+         ORDER BY at LIMIT 1) FROM sensors s"
+    );
+    let plan = run(&mut sensors(1000), &query);
+    let requests = |text| {
+        let (_, line) =
+            plan.lines().find(|it| it.contains(text)).unwrap().split_once("requests=").unwrap();
+        line.split(' ').next().unwrap().parse::<usize>().unwrap()
+    };
+    // The batch's own requests are those that no operator of the subquery has made.
+    assert!(requests("Compute") - requests("Limit") < 45, "{plan}");
+}
+
 /// A serializable transaction makes its lookups one by one.
 #[test]
 fn a_scan_goes_on_from_its_first_page_and_sees_the_own_writes() {
