@@ -163,7 +163,7 @@ impl Value {
         match self {
             Value::Int(int) => (*int).into(),
             Value::Decimal(decimal) => decimal.clone(),
-            other => number::parse_decimal(&other.digits()).into(),
+            other => Decimal::parse(&other.digits()),
         }
     }
 

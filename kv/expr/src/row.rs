@@ -104,7 +104,7 @@ pub fn decode_datum(cell: &[u8], ty: &Type) -> Option<Value> {
         || take_varint(&mut { cell }).map(|it| (it >> 1).cast_signed() ^ -(it & 1).cast_signed());
     let micros = || i64::try_from(int()?).ok();
     Some(match *ty {
-        Type::Decimal(..) => Decimal::parse(cell)?.into(),
+        Type::Decimal(..) => Decimal::from_stored(cell)?.into(),
         // Version 0.1.0 stored the double with the shortest notation.
         Type::Float => f64::from(f64::from_le_bytes(cell.try_into().ok()?) as f32).into(),
         Type::Double => f64::from_le_bytes(cell.try_into().ok()?).into(),

@@ -65,7 +65,7 @@ pub(crate) use write::Changes;
 /// Maximum number of warnings that a statement keeps.
 const WARNINGS_MAX: usize = 1024;
 
-/// Bytes from which a value counts towards the statement's memory while its neighbours are evaluated.
+/// Minimum size in bytes of an intermediate value or key that counts towards the statement's memory.
 const ACCOUNTED_BYTES: usize = 256;
 
 /// Takes the row that is in the slots. Returns whether it wants more.
@@ -112,7 +112,7 @@ pub(crate) struct Executor<'a> {
     /// Whether the statement reads each slot; empty means all.
     read_slots: &'a [bool],
     parameters: &'a [Value],
-    /// The memory that probes of hash tables use for their keys.
+    /// Reused buffer for the key of a hash probe.
     key_buffer: Vec<u8>,
     /// The partial aggregates of the rows for which the present one stands, if a store has combined some.
     partials: Option<Vec<Partial>>,
@@ -339,7 +339,7 @@ impl<'a> Executor<'a> {
     }
 
     fn restore(&mut self, slots: &[Slot], row: &[Value]) {
-        slots.iter().zip(row).for_each(|(slot, value)| self.slots[*slot] = value.clone());
+        self.fill(slots, row.iter().cloned());
     }
 
     /// Returns bytes that are equal for rows that `DISTINCT` considers equal.
@@ -361,8 +361,7 @@ impl<'a> Executor<'a> {
         Ok(bytes)
     }
 
-    /// Replaces the bytes of a buffer by those that are equal for equal values of some expressions. Returns the position of the
-    /// first null.
+    /// Overwrites a buffer with the transient key of some expressions. Returns the position of the first null value.
     fn write_key(&mut self, exprs: &[Expr], bytes: &mut Vec<u8>) -> Result<Option<usize>> {
         let mut first_null = None;
         bytes.clear();

@@ -23,7 +23,7 @@ const POWERS: [i128; 39] = {
     powers
 };
 
-/// A number with a count of digits after the point. Numbers that differ only in that count are equal.
+/// An exact number with a scale. Comparisons ignore the scale: 1.5 equals 1.50.
 #[derive(Clone, Debug)]
 pub struct Decimal(Form);
 
@@ -40,10 +40,14 @@ impl Decimal {
     }
 
     /// Reads the number with which a text begins.
+    pub fn parse(text: &str) -> Decimal {
+        Decimal::parse_plain(text.as_bytes()).unwrap_or_else(|| number::parse_decimal(text).into())
+    }
+
+    /// Decodes the cell of a row; `None` if it is not text.
     #[inline]
-    pub fn parse(text: &[u8]) -> Option<Decimal> {
-        let general = || Some(number::parse_decimal(str::from_utf8(text).ok()?).into());
-        Decimal::parse_plain(text).or_else(general)
+    pub(crate) fn from_stored(cell: &[u8]) -> Option<Decimal> {
+        Decimal::parse_plain(cell).or_else(|| str::from_utf8(cell).ok().map(Decimal::parse))
     }
 
     /// Parses a number without exponent whose digits fit in a machine word, as nearly all stored ones do.
@@ -131,12 +135,12 @@ impl Decimal {
         })
     }
 
-    /// Returns the bytes that it takes outside of its value.
+    /// Returns the size of its heap allocation in bytes.
     pub(super) fn heap_bytes(&self) -> usize {
         if let Form::Long(_) = self.0 { size_of::<BigDecimal>() } else { 0 }
     }
 
-    /// Returns it with a number of digits after the point. A half is rounded away from zero.
+    /// Rounds to a scale, a half away from zero.
     pub fn rounded(&self, scale: i64) -> Decimal {
         let short = || {
             let Form::Short(digits, own) = self.0 else { return None };
@@ -150,7 +154,7 @@ impl Decimal {
             .unwrap_or_else(|| self.to_big().with_scale_round(scale, RoundingMode::HalfUp).into())
     }
 
-    /// Returns it with a number of digits after the point, and drops further ones.
+    /// Truncates or pads to a scale.
     pub fn truncated(self, scale: i64) -> Decimal {
         if self.scale() == scale { self } else { self.to_big().with_scale(scale).into() }
     }
@@ -336,7 +340,7 @@ mod tests {
 
     #[test]
     fn a_stored_number_keeps_its_digits_and_its_scale_at_any_length() {
-        let parsed = |text: &str| Decimal::parse(text.as_bytes()).unwrap().to_string();
+        let parsed = |text: &str| Decimal::from_stored(text.as_bytes()).unwrap().to_string();
         let long = ["999999999999999999", "-9999999999999999999", "99999999999999999.99"];
         for text in ["0", "-0.050", "12."].into_iter().chain(long) {
             assert_eq!(parsed(text), text.trim_end_matches('.'));

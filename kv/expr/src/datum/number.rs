@@ -57,7 +57,7 @@ pub(super) fn parse_integer(text: &str) -> (i128, bool) {
     (clamped, clamped == int && !unsigned.is_empty() && digits.count() == unsigned.len())
 }
 
-pub fn parse_decimal(text: &str) -> BigDecimal {
+pub(super) fn parse_decimal(text: &str) -> BigDecimal {
     let text = prefix(text);
     // Going through a double bounds the digits, and with them the cost of arithmetic.
     let is_exact = text.len() <= 2 * usize::from(PRECISION_MAX) && !text.contains(['e', 'E']);

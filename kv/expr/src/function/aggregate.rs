@@ -146,9 +146,18 @@ impl Accumulator {
         Ok(())
     }
 
+    /// Adds a value to an aggregate that does not [collect](Aggregate::collects), and copies it only if necessary.
+    #[inline]
+    pub fn add_borrowed(&mut self, function: &Aggregate, ty: &Type, value: &Value) -> Result<()> {
+        match self.add_simply(function, value) {
+            true => Ok(()),
+            false => self.add(function, ty, value.clone(), Vec::new()),
+        }
+    }
+
     /// Adds a value if that only changes a number that stays short, which is far cheaper than [`Accumulator::add`]. Returns whether it did.
     #[inline]
-    pub fn add_simply(&mut self, function: &Aggregate, value: &Value) -> bool {
+    fn add_simply(&mut self, function: &Aggregate, value: &Value) -> bool {
         match (function, &mut self.value, value) {
             (.., Value::Null) => return true,
             (Aggregate::Count, ..) => {}

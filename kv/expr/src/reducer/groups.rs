@@ -73,11 +73,8 @@ impl<'a> Groups<'a> {
         });
         for (at, accumulator) in self.groups[at].1.iter_mut().enumerate() {
             let (function, argument) = (self.folds[at].0.function(), &self.arguments[at]);
-            if !accumulator.add_simply(&function, argument) {
-                let added =
-                    accumulator.add(&function, &Type::decimal(0), argument.clone(), Vec::new());
-                added.expect("the summands are small");
-            }
+            let added = accumulator.add_borrowed(&function, &Type::decimal(0), argument);
+            added.expect("the summands are small");
         }
         Ok(())
     }

@@ -260,7 +260,8 @@ fn append_decimal(key: &mut Vec<u8>, decimal: &Decimal) {
     key.push(2);
     key.extend(ordered(decimal.magnitude()));
     write!(key, "{}", decimal.digits()).expect("memory takes all bytes");
-    while key.pop_if(|digit| *digit == b'0').is_some() {}
+    let trailing_zeros = key.iter().rev().take_while(|digit| **digit == b'0').count();
+    key.truncate(key.len() - trailing_zeros);
     key.push(0);
     if decimal.is_negative() {
         invert(&mut key[start..]);

@@ -155,10 +155,7 @@ impl<'p> Groups<'p> {
             && !call.function.collects()
         {
             let (function, accumulator) = (&call.function, &mut self.states[at].accumulator);
-            let add = |value: &Value| match accumulator.add_simply(function, value) {
-                true => Ok(()),
-                false => accumulator.add(function, &call.result.ty, value.clone(), Vec::new()),
-            };
+            let add = |value: &Value| accumulator.add_borrowed(function, &call.result.ty, value);
             return Ok(executor.with_value(argument, add)??);
         }
         let mut arguments = executor.eval_all(&call.arguments)?;

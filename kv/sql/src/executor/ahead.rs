@@ -221,14 +221,12 @@ impl<'a> Executor<'a> {
                 Fetch::TooLarge => return Ok(false),
             };
             let requests = (self.txn()?.requests - before) as usize;
-            if let (Some(input), Ahead::Fetched(fetched)) =
-                (lookup.hashed.or(lookup.subquery), &ahead)
-            {
-                let (pairs, keys) = fetched.counts();
-                self.count_fetched(input, pairs, keys, requests);
-            }
             if let Ahead::Fetched(fetched) = &ahead {
-                let fitting = FETCHED_PAIRS * rows.len() / fetched.counts().0.max(1);
+                let (pairs, keys) = fetched.counts();
+                if let Some(input) = lookup.hashed.or(lookup.subquery) {
+                    self.count_fetched(input, pairs, keys, requests);
+                }
+                let fitting = FETCHED_PAIRS * rows.len() / pairs.max(1);
                 batch.fetched_max = batch.fetched_max.min(fitting.max(BATCH_FIRST));
                 self.idle.note_fetch(lookup.scan);
             }

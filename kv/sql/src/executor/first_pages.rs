@@ -27,7 +27,7 @@ const REMEMBERED_MAX: usize = 16 << 10;
 #[derive(Default)]
 pub(super) struct Begun {
     hashes: HashSet<u64>,
-    /// Whether the scan has repeated one nevertheless.
+    /// Whether the scan has run one of them again. Batches then send repeated lookups too.
     is_repeated: bool,
 }
 

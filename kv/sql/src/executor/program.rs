@@ -77,11 +77,14 @@ impl Executor<'_> {
 
     /// Returns the sorted ids of the columns that the stores have to send for a scan; `None` if its values stay whole.
     fn outputs(&self, Scan { source, index, .. }: &Scan) -> Option<Vec<u32>> {
+        if index.is_some() || source.columns().all(|slot| self.reads(slot)) {
+            return None;
+        }
         let columns = source.columns().zip(&source.table.columns);
         let read = columns.filter(|(slot, _)| self.reads(*slot));
         let mut ids: Vec<u32> = read.map(|(_, column)| column.id).collect();
         ids.sort_unstable();
-        (index.is_none() && ids.len() < source.table.columns.len()).then_some(ids)
+        Some(ids)
     }
 
     /// Converts a column of the table to an input, whose positions are listed in `inputs`, and the rest to constants.

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::wire::{Reader, capability, field, malformed};
-use crate::datum::{Type, Value, number};
+use crate::datum::{Decimal, Type, Value};
 use crate::error::{Result, bail};
 
 /// The flag of an unsigned parameter.
@@ -131,8 +131,7 @@ fn parameter(reader: &mut Reader<'_>, [ty, flags]: [u8; 2]) -> Result<Value> {
         field::FLOAT => finite(f32::from_bits(reader.int(4)? as u32).into())?,
         field::DOUBLE => finite(f64::from_bits(reader.int(8)?))?,
         field::DECIMAL | field::OLD_DECIMAL => {
-            let decimal =
-                Value::from(number::parse_decimal(&String::from_utf8_lossy(reader.string()?)));
+            let decimal = Value::from(Decimal::parse(&String::from_utf8_lossy(reader.string()?)));
             Type::of(&decimal).cast(decimal)
         }
         field::DATE | field::DATETIME | field::TIMESTAMP | field::TIME => {

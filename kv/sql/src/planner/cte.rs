@@ -22,20 +22,20 @@ use crate::syntax::ast::{self, SetOperator};
 /// An uncorrelated reference whose query is not merged into the join around it.
 pub(super) struct Reference {
     cte: Arc<ast::Cte>,
-    /// Tells the declarations of one text apart, as in two uses of a view.
+    /// Identifies the `WITH` clause that declared it. A view that is used twice declares its expressions twice.
     declared_at: usize,
-    /// The greatest of all its plans.
+    /// The maximum over all plans that were made for this reference.
     reading: Cell<Reading>,
 }
 
 /// The rows that a plan for a reference computes.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Reading {
-    /// Those that pass a condition or a limit, or else plain rows, which are as cheap to read again as to keep.
+    /// The plan has a condition or a limit, or it only scans and joins. Sharing would save little.
     Some,
-    /// All, and it combines or sorts them.
+    /// The plan groups, sorts or deduplicates all rows.
     All,
-    /// Those of a key for each outer row, for which a plan of all rows is only the fallback.
+    /// The plan looks up a key for each outer row, and computes all rows only as a fallback.
     Lookups,
 }
 

@@ -11,11 +11,11 @@ use crate::syntax::ast::Comparison;
 /// Maximum number of equalities that are compared in pairs.
 const EQUALITIES_MAX: usize = 64;
 
-/// Drops the conditions for the next relation that say nothing new: `a = c` beside `a = b`, if `b = c` is among the conditions
-/// that hold `before`. Each comes with the relations that it reads.
-pub(super) fn drop_redundant<'e, Set: Copy + Eq>(
+/// Drops the conditions for the next relation that say nothing new: `a = c` beside `a = b`, if `b = c` is among the pairs of
+/// slots that were equated `before`. Each condition comes with the relations that it reads.
+pub(super) fn drop_redundant<Set: Copy + Eq>(
     usable: &mut Vec<impl Borrow<(Set, Expr)>>,
-    before: impl Iterator<Item = &'e Expr>,
+    before: impl Iterator<Item = [Slot; 2]>,
 ) {
     let numbered = usable.iter().map(Borrow::borrow).enumerate();
     let mut pairs: Vec<_> =
@@ -26,7 +26,7 @@ pub(super) fn drop_redundant<'e, Set: Copy + Eq>(
     // The columns of a reference to a composite key stay together, since they are estimated together.
     let sets: Vec<Set> = pairs.iter().map(|it| it.1).collect();
     pairs.sort_by_key(|(_, set, _)| Reverse(sets.iter().filter(|it| *it == set).count()));
-    let known: BTreeSet<_> = before.filter_map(equated_slots).flat_map(both_ways).collect();
+    let known: BTreeSet<_> = before.flat_map(both_ways).collect();
     let (mut kept, mut is_kept) = (Vec::<[Slot; 2]>::new(), vec![true; usable.len()]);
     for (at, _, pair) in pairs {
         let follows =

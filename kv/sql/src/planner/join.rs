@@ -281,8 +281,8 @@ impl Join {
 /// The conditions of a join that its relations so far have not checked, each with the relations that it reads.
 struct Unchecked {
     left: Vec<(Set, Expr)>,
-    /// The equalities that hold by now.
-    equalities: Vec<Expr>,
+    /// The pairs of slots that the checked conditions have equated.
+    equalities: Vec<[Slot; 2]>,
 }
 
 impl Unchecked {
@@ -294,9 +294,8 @@ impl Unchecked {
     fn take(&mut self, joined: Set) -> Vec<(Set, Expr)> {
         let mut usable: Vec<_> = self.left.extract_if(.., |(set, _)| *set & !joined == 0).collect();
         let before = self.equalities.len();
-        let all = usable.iter().map(|it| &it.1);
-        self.equalities.extend(all.filter(|it| equality::equated(it).is_some()).cloned());
-        equality::drop_redundant(&mut usable, self.equalities[..before].iter());
+        self.equalities.extend(usable.iter().filter_map(|it| equality::equated_slots(&it.1)));
+        equality::drop_redundant(&mut usable, self.equalities[..before].iter().copied());
         usable
     }
 }

@@ -149,7 +149,8 @@ impl<'a> Search<'a> {
         let step = self.steps.entry((at, before, is_first)).or_insert_with(|| {
             let ready = self.conditions.iter().filter(|(set, _)| set & !joined == 0);
             let (mut usable, before): (Vec<_>, Vec<_>) = ready.partition(|(set, _)| set & own != 0);
-            equality::drop_redundant(&mut usable, before.into_iter().map(|it| &it.1));
+            let equal = before.into_iter().filter_map(|it| equality::equated_slots(&it.1));
+            equality::drop_redundant(&mut usable, equal);
             Step::new(self.environment, member, &usable, is_first)
         });
         let rows = (prefix.rows * step.fanout).max(1.0);

@@ -46,7 +46,7 @@ pub(super) struct CteEntry {
     pub(super) cte: Arc<ast::Cte>,
     /// The number of scopes at its definition.
     pub(super) scopes: usize,
-    /// The size of the plan at that point.
+    /// The planner's node count at its `WITH` clause, which identifies that clause.
     pub(super) declared_at: usize,
     /// Within its own recursive step: the row from which others are derived.
     pub(super) current_row: Option<Vec<Arc<Field>>>,

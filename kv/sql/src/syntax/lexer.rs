@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use super::Dialect;
-use crate::datum::{Value, number};
+use crate::datum::{Decimal, Value, number};
 use crate::error::{Error, Result, bail, error};
 
 /// Comments of the form `/*!80400 ... */` are executed up to this version.
@@ -144,7 +144,7 @@ fn numeric(text: &str) -> Option<Value> {
     if text.contains(['e', 'E']) || text.len() > usize::from(number::PRECISION_MAX) + 1 {
         return text.parse::<f64>().ok().filter(|it| it.is_finite()).map(Value::Double);
     }
-    Some(number::parse_decimal(text).into())
+    Some(Decimal::parse(text).into())
 }
 
 /// Returns the value of a hexadecimal, binary or national literal.
