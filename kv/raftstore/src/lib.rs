@@ -66,6 +66,7 @@ mod links;
 mod log_read;
 mod machine;
 mod merge;
+mod notices;
 mod open;
 mod peer;
 mod peers;

@@ -38,6 +38,7 @@ use crate::format::LocalState;
 use crate::links::Links;
 use crate::log_read::LogRead;
 use crate::machine::StateMachine;
+use crate::notices::Notices;
 use crate::peer::Peer;
 use crate::peers::{Peers, RegionSet};
 use crate::proposals::{Failed, QueuedCommand, Tag};
@@ -146,6 +147,7 @@ pub struct Store<M: StateMachine> {
     pub(crate) destroying: BTreeSet<RegionId>,
     pub(crate) addresses: BTreeMap<StoreId, String>,
     links: Links,
+    notices: Notices,
     rounds: Rounds,
     waking: Waking,
     turns: Turns,
@@ -218,6 +220,7 @@ impl<M: StateMachine> Store<M> {
             destroying: BTreeSet::new(),
             addresses: BTreeMap::new(),
             links: Links::default(),
+            notices: Notices::default(),
             rounds: Rounds::default(),
             waking: Waking::default(),
             turns: Turns::default(),

@@ -200,6 +200,13 @@ fn a_demoted_leader_is_replaced_though_its_first_notice_is_lost() {
     cluster.until("another store leads", |cluster| is_led_without(cluster, 2, old));
 }
 
+/// Removes a follower of region 2.
+fn remove_peer(cluster: &mut Cluster, store: u64) {
+    let remove = proto::admin::Request::RemovePeer { region: 2, store };
+    let call = cluster.ask(cluster.leader(2), tinykv_node::Op::Admin(remove));
+    assert!(cluster.answers[&call].is_ok(), "{:?}", cluster.answers[&call]);
+}
+
 /// The link to the leader's store stays up, so nothing else would tell it for minutes, and a drain would not end.
 #[test]
 fn a_follower_that_misses_its_removal_soon_gives_its_copy_up() {
@@ -207,13 +214,60 @@ fn a_follower_that_misses_its_removal_soon_gives_its_copy_up() {
     let leader = cluster.leader(2);
     let removed = leader % 3 + 1;
     cluster.starved.insert(removed);
-    let remove = proto::admin::Request::RemovePeer { region: 2, store: removed };
-    let call = cluster.ask(leader, tinykv_node::Op::Admin(remove));
-    assert!(cluster.answers[&call].is_ok(), "{:?}", cluster.answers[&call]);
+    remove_peer(&mut cluster, removed);
     let is_gone = |cluster: &Cluster| cluster.raft(removed).region(RegionId(2)).is_none();
     let ticks = cluster.until("the removed peer is destroyed", is_gone);
     assert!(ticks <= 30, "it took {ticks} ticks");
     assert_eq!(cluster.node(removed).status().unwrap().unready, None);
+}
+
+#[test]
+fn a_follower_that_misses_the_first_notices_of_its_removal_soon_gives_its_copy_up() {
+    let mut cluster = cluster(&STORES);
+    let (leader, region) = (cluster.leader(2), RegionId(2));
+    let removed = leader % 3 + 1;
+    cluster.deaf = Some((removed, region));
+    remove_peer(&mut cluster, removed);
+    cluster.ticks(40);
+    cluster.deaf = None;
+    let ticks = cluster.until("it is destroyed", |it| it.raft(removed).region(region).is_none());
+    assert!(ticks <= 60, "it took {ticks} ticks");
+
+    cluster.ticks(300);
+    let before = cluster.peer_messages;
+    cluster.ticks(400);
+    let questions = cluster.peer_messages - before;
+    assert!(questions <= 6 * REGIONS, "{questions} messages: the notices go on");
+}
+
+/// The message that creates it may take the other connection, or be kept for a split.
+#[test]
+fn a_peer_that_is_created_after_its_removal_soon_ends() {
+    let mut cluster = cluster(&STORES);
+    let (leader, region) = (cluster.leader(2), RegionId(2));
+    let removed = leader % 3 + 1;
+    remove_peer(&mut cluster, removed);
+    cluster.ticks(400);
+    let add = proto::admin::Request::AddPeer { region: 2, store: removed, learner: true };
+    cluster.deaf = Some((removed, region));
+    cluster.ask(leader, tinykv_node::Op::Admin(add));
+    let to_new_peer = |(_, to, message): &(u64, u64, StoreMessage)| {
+        *to == removed && matches!(message, StoreMessage::Peer(it) if it.body.begins_peer())
+    };
+    let next_tick = |_| {
+        cluster.settle();
+        cluster.node(leader).tick();
+        cluster.drain(leader);
+        cluster.messages.iter().find(|it| to_new_peer(it)).cloned()
+    };
+    let (.., late) = (0..10).find_map(next_tick).expect("the leader probes the new peer");
+    remove_peer(&mut cluster, removed);
+    cluster.deaf = None;
+    cluster.node(removed).step(StoreId(leader), late);
+    cluster.settle();
+    assert!(cluster.raft(removed).region(region).is_some_and(|it| it.peers.is_empty()));
+    let ticks = cluster.until("it is destroyed", |it| it.raft(removed).region(region).is_none());
+    assert!(ticks <= 40, "it took {ticks} ticks");
 }
 
 /// The link hides that its leader is silent, and the repair keeps it from hibernating.
@@ -223,11 +277,9 @@ fn a_damaged_follower_that_misses_every_word_of_its_removal_gives_its_copy_up() 
     let (leader, region) = (cluster.leader(2), RegionId(2));
     let removed = leader % 3 + 1;
     cluster.deaf = Some((removed, region));
-    let remove = proto::admin::Request::RemovePeer { region: 2, store: removed };
-    let call = cluster.ask(leader, tinykv_node::Op::Admin(remove));
-    assert!(cluster.answers[&call].is_ok(), "{:?}", cluster.answers[&call]);
+    remove_peer(&mut cluster, removed);
     cluster.raft_mut(removed).found_damaged(region, "a bad checksum".to_owned());
-    cluster.ticks(20);
+    cluster.ticks(320);
     cluster.deaf = None;
     assert!(cluster.raft(removed).is_data_damaged(region));
     cluster.ticks(CHECK_TICKS + 200);
@@ -258,7 +310,7 @@ fn remove_paused_leader(cluster: &mut Cluster) -> u64 {
 fn a_leader_that_misses_its_removal_gives_its_copy_up() {
     let mut cluster = cluster(&STORES);
     let removed = remove_paused_leader(&mut cluster);
-    cluster.ticks(CHECK_TICKS + 200);
+    cluster.ticks(60);
     assert_eq!(cluster.raft(removed).region(RegionId(2)), None);
 }
 

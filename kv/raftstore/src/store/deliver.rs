@@ -55,6 +55,10 @@ impl<M: StateMachine> Store<M> {
         if message.to.store != self.config.store || region == RegionId(0) {
             return None;
         }
+        if matches!(message.body, PeerBody::Gone { .. }) && !self.peers.contains_key(&region) {
+            // Notices are repeated, so this is no sign of trouble.
+            return Some(());
+        }
         if let Some(tombstone) = self.tombstones.get(&region)
             && message.to.id <= tombstone.peer.id
             && !self.peers.contains_key(&region)

@@ -12,7 +12,7 @@
 //! ```
 //!
 //! A follower that a link covers would never miss its leader, nor a deposed leader its quorum. So each peer that applies a
-//! removal also sends an unasked `Gone` to the removed peer.
+//! removal also sends an unasked `Gone` to the removed peer, and [repeats](crate::notices) it.
 //!
 //! Anybody who reaches the port for stores can send a `Gone`. So it removes nothing unless it repeats the
 //! random number `n` of this peer's own question, and the peer has missed its leader for an election
@@ -137,7 +137,9 @@ impl<M: StateMachine> Store<M> {
         let is_removed = |it: &&Peer| it.id != from.id && now.peer(it.id).is_none();
         for &to in peer.region.peers.iter().filter(is_removed) {
             let body = PeerBody::Gone { question: 0, into: None };
-            self.out.messages.push(PeerMessage { region, from, to, epoch, time: 0, body });
+            let notice = PeerMessage { region, from, to, epoch, time: 0, body };
+            self.notices.sent(notice.clone(), &self.config);
+            self.out.messages.push(notice);
         }
     }
 

@@ -36,6 +36,7 @@ impl<M: StateMachine> Store<M> {
             self.plan_compaction(active);
         }
         self.check_hibernating();
+        self.notices.tick(&self.links, &self.config, &mut self.out.messages);
         self.expire_early();
     }
 

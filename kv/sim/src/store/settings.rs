@@ -45,7 +45,8 @@ const CHOICES: &[(&str, &[u64])] = &[
     ("resend_ticks", &[5, 2]),
     ("stale_ticks", &[100, 20]),
     ("hibernate_ticks", &[50, 15, 3, 1]),
-    ("hibernation_check_ticks", &[400, 40]),
+    // The usual interval is longer than a run, so a removed peer must learn of its removal without that question.
+    ("hibernation_check_ticks", &[3000, 40]),
     ("message_bytes_max", &[1 << 20, 1, 300]),
     ("batch_bytes_max", &[4 << 10, 100]),
     ("proposals_max", &[1 << 16, 3]),
