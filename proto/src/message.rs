@@ -17,9 +17,9 @@
 //! - A change of the frame's layout is a new version byte; the connection ends with
 //!   [`FrameError::Version`].
 
-use std::io::ErrorKind;
+use std::io::{self, ErrorKind};
 
-use bytes::{BufMut, BytesMut};
+use bytes::BytesMut;
 use rmp_serde::{decode, encode};
 use serde::de::{Error as _, IgnoredAny};
 use serde::{Deserialize, Serialize};
@@ -217,12 +217,33 @@ impl Message {
     }
 }
 
+/// A writer to a buffer. MessagePack writes every marker and name separately, and the general writer of `bytes` runs a
+/// loop for each.
+pub(crate) struct Appender<'a>(pub(crate) &'a mut BytesMut);
+
+impl io::Write for Appender<'_> {
+    #[inline]
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.write_all(bytes).map(|()| bytes.len())
+    }
+
+    #[inline]
+    fn write_all(&mut self, bytes: &[u8]) -> io::Result<()> {
+        self.0.extend_from_slice(bytes);
+        Ok(())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
 /// Appends `payload` as MessagePack.
 pub(crate) fn encode_payload<T: Serialize>(
     payload: &T,
     out: &mut BytesMut,
 ) -> Result<(), encode::Error> {
-    let mut serializer = rmp_serde::Serializer::new(out.writer()).with_struct_map();
+    let mut serializer = rmp_serde::Serializer::new(Appender(out)).with_struct_map();
     payload.serialize(&mut serializer)
 }
 

@@ -19,7 +19,7 @@ use bytes::{BufMut, Bytes, BytesMut};
 use serde::{Deserialize, Serialize};
 
 use crate::dynamo;
-use crate::message::read_whole;
+use crate::message::{Appender, read_whole};
 use crate::outcome::{Outcome, Response, Time};
 use crate::peer::{Peer, PeerMessage, Region, RegionId};
 use crate::txn::Timestamp;
@@ -235,6 +235,6 @@ pub fn decode_responses(bytes: &[u8]) -> Option<Vec<Response>> {
 
 /// Appends a value as MessagePack without field names.
 pub(crate) fn put_serialized(value: &impl Serialize, out: &mut BytesMut) {
-    let mut serializer = rmp_serde::Serializer::new(out.writer());
+    let mut serializer = rmp_serde::Serializer::new(Appender(out));
     value.serialize(&mut serializer).expect("writing to memory does not fail");
 }

@@ -13,7 +13,7 @@ mod status;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use bytes::{BufMut, Bytes, BytesMut};
+use bytes::Bytes;
 use engine::{Batch, Cf, View};
 use proto::txn::keys::KEY_BYTES_MAX;
 use proto::txn::{KeyError, Response, Target, Timestamp, Write};
@@ -26,6 +26,9 @@ use crate::vacancies::Vacancies;
 
 /// Version of the encoding.
 const VERSION: u8 = 1;
+
+/// Bytes that the encoding of a command with a few keys takes beside its keys and values.
+const FRAMING_BYTES: usize = 256;
 
 /// A write as it stands in the log.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -61,11 +64,11 @@ impl Command {
     /// Replicas must execute the same: a field that a former version would ignore needs a new version byte.
     #[must_use]
     pub fn encode(&self) -> Bytes {
-        let mut out = BytesMut::new().writer();
-        out.get_mut().put_u8(VERSION);
+        let mut out = Vec::with_capacity(FRAMING_BYTES + self.write.bytes());
+        out.push(VERSION);
         let mut serializer = rmp_serde::Serializer::new(&mut out).with_struct_map();
         self.serialize(&mut serializer).expect("memory takes all bytes");
-        out.into_inner().freeze()
+        out.into()
     }
 
     /// Decodes a command; `None` if the bytes are not valid, on every replica alike.

@@ -58,10 +58,13 @@ pub fn encode_key_with(user_key: &[u8], suffix: &[u8]) -> Vec<u8> {
 #[inline]
 #[must_use]
 pub fn lookup_key(user_key: &[u8]) -> impl Deref<Target = [u8]> + use<> {
-    let mut key = match encoded_len(user_key) {
-        len @ ..=LOOKUP_BYTES => SmallVec::inline_with_length([0; LOOKUP_BYTES], len),
-        len => SmallVec::from_vec(vec![0; len]),
+    let len = encoded_len(user_key);
+    // `inline_with_length` would convert the array byte by byte.
+    let mut key: SmallVec<u8, LOOKUP_BYTES> = match len {
+        ..=LOOKUP_BYTES => SmallVec::inline([0; LOOKUP_BYTES]),
+        _ => SmallVec::from_vec(vec![0; len]),
     };
+    key.truncate(len);
     write_key(user_key, &mut key);
     key
 }
