@@ -62,9 +62,19 @@ impl Channel {
         address: &str,
         options: &Options,
     ) -> Result<Arc<Connection>> {
-        if let Some(connection) = self.open() {
-            return Ok(connection);
+        match self.open() {
+            Some(connection) => Ok(connection),
+            // Boxed, since it is large, and the future of every request would contain it.
+            None => Box::pin(self.reconnect(connector, address, options)).await,
         }
+    }
+
+    async fn reconnect(
+        &self,
+        connector: &dyn Connect,
+        address: &str,
+        options: &Options,
+    ) -> Result<Arc<Connection>> {
         let earlier = self.failed.lock().0;
         let mut dialler = self.dialler.lock().await;
         if let Some(connection) = self.open() {

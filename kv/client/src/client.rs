@@ -5,6 +5,7 @@ mod patience;
 mod progress;
 mod stamping;
 
+use std::pin::pin;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -234,29 +235,21 @@ impl Client {
         Ok(self.exchange(request, call).await?.response)
     }
 
-    /// The same as [`Client::call`] for a request that may be a scan with a program.
-    pub(crate) async fn call_with(
-        &self,
-        request: Request,
-        program: Option<&Bytes>,
-        call: Call<'_>,
-    ) -> Result<Response> {
-        let message = Outgoing { message: Message::Request(request), program };
-        Ok(self.deliver(message, call).await?.response)
-    }
-
     /// The same as [`Client::call`], with the frame of the response.
     async fn exchange(&self, request: Request, call: Call<'_>) -> Result<Answer> {
-        self.deliver(request.into(), call).await
+        self.deliver(&request.into(), call).await
     }
 
-    async fn deliver(&self, message: Outgoing<'_>, call: Call<'_>) -> Result<Answer> {
+    /// The same for a request that may be a scan with a program.
+    pub(crate) async fn deliver(&self, message: &Outgoing<'_>, call: Call<'_>) -> Result<Answer> {
         let mut progress = Progress::new();
         let only = call.server.map(|address| self.inner.servers.at(address));
         let deadline = Instant::now() + call.timeout;
-        let attempts = self.attempts(only.as_ref(), &message, call, &mut progress);
-        if let Ok(result) = tokio::time::timeout_at(deadline, attempts).await {
-            return result;
+        {
+            let attempts = pin!(self.attempts(only.as_ref(), message, call, &mut progress));
+            if let Ok(result) = tokio::time::timeout_at(deadline, attempts).await {
+                return result;
+            }
         }
         let servers = &self.inner.servers;
         let server = progress.asked().map_or_else(|| servers.current(), Arc::clone);
@@ -391,7 +384,7 @@ impl Client {
             return Some(known);
         }
         progress.stage = Stage::Waiting(None);
-        self.learn_region(key).await?;
+        Box::pin(self.learn_region(key)).await?;
         self.inner.regions.of_key(key)
     }
 
@@ -427,8 +420,9 @@ impl Client {
         progress.stage = Stage::Waiting(None);
         if let Message::Request(Request::Scheduler(scheduler::Request::Timestamps { .. })) =
             &message.message
+            && !self.inner.is_own_cluster(&connection)
         {
-            self.inner.check_cluster(&connection, &server.address).await?;
+            Box::pin(self.inner.check_cluster(&connection, &server.address)).await?;
         }
         let slot = connection.slot().await;
         progress.stage = Stage::Sent;
@@ -437,7 +431,7 @@ impl Client {
         {
             connection.report_issued(self.inner.timestamps.newest());
         }
-        let call = slot.call(message);
+        let call = pin!(slot.call(message));
         let outcome = if writes || only.is_some() || self.inner.servers.len() == 1 {
             call.await
         } else {

@@ -15,13 +15,13 @@ use crate::servers::Server;
 
 /// Waits for the answer of a server to a message.
 pub(super) async fn wait<T>(
-    answer: impl Future<Output = T>,
+    mut answer: impl Future<Output = T> + Unpin,
     message: &Message,
     server: &Server,
     attempt_timeout: Duration,
 ) -> Result<T> {
     let timeout = attempt_timeout + expected_delay(message);
-    let (mut answer, mut deadline) = (std::pin::pin!(answer), Instant::now() + timeout);
+    let mut deadline = Instant::now() + timeout;
     loop {
         if let Ok(answer) = timeout_at(deadline, &mut answer).await {
             return Ok(answer);

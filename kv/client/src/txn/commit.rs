@@ -8,7 +8,7 @@ use proto::txn::{
 };
 
 use super::lease::HeldLease;
-use super::locks::{KeepAlive, Patience, STEP_KEYS, validating};
+use super::locks::{Patience, STEP_KEYS, validating};
 use super::prewrite::{PREWRITE_BYTES, Prewriter, Prewritten, parts};
 use super::reads::ReadSet;
 use super::requests::{Transactions, failed, unexpected};
@@ -62,10 +62,6 @@ impl Transaction {
         let first = mutations.first().map(|it| it.key.clone());
         let Some(primary) = self.primary.take().or(first) else { return Ok(start_ts) };
         let keys: Vec<Bytes> = mutations.iter().map(|it| it.key.clone()).collect();
-        let _keep_alive = self
-            .keep_alive
-            .take()
-            .unwrap_or_else(|| KeepAlive::start(&txns, primary.clone(), (start_ts, self.begun)));
         let prewrite = Prewrite {
             mode: txns.mode_of(protocol, &mutations, &primary),
             primary,
@@ -81,16 +77,25 @@ impl Transaction {
         };
         let is_young = self.is_ordered_by_start && self.age().is_some_and(|age| age < YOUNG);
         let now = (is_young && !self.has_left_snapshot()).then_some(start_ts);
-        let committed = match txns.prewrite(&prewrite, mutations, now, self.lock_wait).await {
-            Ok(Prewritten::Committed(commit_ts)) => return Ok(commit_ts),
-            Ok(Prewritten::At(commit_ts)) => Ok(commit_ts),
-            Ok(Prewritten::Locked) => {
-                txns.commit_primary(&prewrite.primary, start_ts, reads, lease).await
+        let phases = async {
+            match txns.prewrite(&prewrite, mutations, now, self.lock_wait).await? {
+                Prewritten::Locked => {
+                    let second = txns.commit_primary(&prewrite.primary, start_ts, reads, lease);
+                    Box::pin(second).await.map(|commit_ts| (commit_ts, true))
+                }
+                Prewritten::At(commit_ts) => Ok((commit_ts, true)),
+                Prewritten::Committed(commit_ts) => Ok((commit_ts, false)),
             }
-            Err(error) => Err(error),
         };
-        let commit_ts = match committed {
-            Ok(commit_ts) => commit_ts,
+        // Without pessimistic locks, no task renews them yet. Most commits end before the first renewal, and need none.
+        let (renews, start) = (self.keep_alive.is_none(), (start_ts, self.begun));
+        let committed = tokio::select! {
+            biased;
+            committed = phases => committed,
+            never = txns.renew_locks(&prewrite.primary, start), if renews => never,
+        };
+        let (commit_ts, has_locks) = match committed {
+            Ok(committed) => committed,
             Err(error) => {
                 if !matches!(error, Error::Undetermined { .. }) {
                     // The others would have to wait until the locks expire.
@@ -99,7 +104,9 @@ impl Transaction {
                 return Err(error);
             }
         };
-        txns.finish_later(keys, start_ts, commit_ts);
+        if has_locks {
+            txns.finish_later(keys, start_ts, commit_ts);
+        }
         Ok(commit_ts)
     }
 }
@@ -165,7 +172,7 @@ impl Transactions {
         mutations.sort_by_key(|it| it.key != common.primary);
         if common.mode == CommitMode::TwoPhase {
             for part in parts(&mutations) {
-                self.prewrite_part(common, part, lock_wait).await?;
+                Box::pin(self.prewrite_part(common, part, lock_wait)).await?;
             }
             return Ok(Prewritten::Locked);
         }
@@ -173,7 +180,8 @@ impl Transactions {
         match (prewriter.run(now).await, prewriter.earliest()) {
             (Err(error), Some(earliest)) if !is_final(&error) => {
                 let keys = prewriter.keys();
-                self.decide_failed(common.start_ts, earliest, keys, error).await.map(Prewritten::At)
+                let decided = self.decide_failed(common.start_ts, earliest, keys, error);
+                Box::pin(decided).await.map(Prewritten::At)
             }
             (prewritten, _) => prewritten.map_err(Error::into_unfinished),
         }

@@ -387,39 +387,52 @@ pub(super) struct KeepAlive(
 );
 
 impl KeepAlive {
-    /// `begun` is the [clock](super::Cluster::clock) at the start of the transaction. With it, locks outlast an outage of the
-    /// scheduler.
+    /// Runs [`Transactions::renew_locks`] in the background.
     pub(super) fn start(
         txns: &Transactions,
         primary: Bytes,
-        (start_ts, begun): (Timestamp, Option<Duration>),
+        start: (Timestamp, Option<Duration>),
     ) -> KeepAlive {
         let (end, ended) = oneshot::channel();
         let txns = txns.clone();
         let cluster = txns.cluster.clone();
-        let renew = async move {
-            loop {
-                txns.cluster.sleep(Duration::from_millis(LOCK_TTL_MS / 3)).await;
-                let by_clock = txns.time_since(begun).map(|age| age.as_millis() as u64);
-                // The scheduler's time may have jumped, so its timestamp is preferred.
-                let age_ms = tokio::select! {
-                    biased;
-                    now = txns.timestamp() => now.ok().map(|now| start_ts.ms_until(now)),
-                    () = txns.cluster.sleep(Duration::from_millis(LOCK_TTL_MS / 6)), if by_clock.is_some() => None,
-                };
-                let Some(age_ms) = age_ms.or(by_clock) else { continue };
-                let (primary, ttl_ms) = (primary.clone(), LOCK_TTL_MS + age_ms);
-                // If renewal keeps failing, the locks expire.
-                let _ = txns.step(Write::Heartbeat { primary, start_ts, ttl_ms }).await;
-            }
-        };
         cluster.spawn(Box::pin(async move {
             tokio::select! {
                 biased;
                 _ = ended => {}
-                () = renew => {}
+                never = txns.renew_locks(&primary, start) => never,
             }
         }));
         KeepAlive(end)
+    }
+}
+
+impl Transactions {
+    /// Renews the locks of a transaction until it is dropped. `begun` is the [clock](super::Cluster::clock) at the start of the
+    /// transaction. With it, locks outlast an outage of the scheduler.
+    pub(super) async fn renew_locks(
+        &self,
+        primary: &Bytes,
+        (start_ts, begun): (Timestamp, Option<Duration>),
+    ) -> ! {
+        loop {
+            self.cluster.sleep(Duration::from_millis(LOCK_TTL_MS / 3)).await;
+            // Most transactions have ended by now, so their futures need no room for this.
+            Box::pin(self.renew_once(primary, start_ts, self.time_since(begun))).await;
+        }
+    }
+
+    async fn renew_once(&self, primary: &Bytes, start_ts: Timestamp, age: Option<Duration>) {
+        // The scheduler's time may have jumped, so its timestamp is preferred.
+        let age_ms = tokio::select! {
+            biased;
+            now = self.timestamp() => now.ok().map(|now| start_ts.ms_until(now)),
+            () = self.cluster.sleep(Duration::from_millis(LOCK_TTL_MS / 6)), if age.is_some() => None,
+        };
+        if let Some(age_ms) = age_ms.or(age.map(|it| it.as_millis() as u64)) {
+            let (primary, ttl_ms) = (primary.clone(), LOCK_TTL_MS + age_ms);
+            // If renewal keeps failing, the locks expire.
+            let _ = self.step(Write::Heartbeat { primary, start_ts, ttl_ms }).await;
+        }
     }
 }

@@ -126,7 +126,8 @@ impl Client {
         request: scheduler::Request,
     ) -> Result<scheduler::Response> {
         let scheduler = self.scheduler_client();
-        scheduler.get_or_try_init(|| self.connect_to_scheduler()).await?.scheduler(request).await
+        let connect = || Box::pin(self.connect_to_scheduler());
+        scheduler.get_or_try_init(connect).await?.scheduler(request).await
     }
 
     /// Requests timestamps, and returns the first one.

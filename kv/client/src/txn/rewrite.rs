@@ -37,7 +37,7 @@ impl Transaction {
         }
         // A later version makes the commit fail. A read without a timestamp would pass an earlier commit in flight.
         let locked = self.snapshot.txns().snapshot(self.start_ts().max(self.for_update_ts));
-        let values = locked.batch_get(keys.iter().cloned()).await?;
+        let values = Box::pin(locked.batch_get(keys.iter().cloned())).await?;
         for (key, value) in keys.into_iter().zip(values) {
             match value {
                 Some(value) if value.len() > VALUE_BYTES_MAX => {}

@@ -10,13 +10,14 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures_util::future::join_all;
 use proto::txn::{self, Read, Target, Write, keys};
-use proto::{Request, Response, scheduler};
+use proto::{Message, Request, Response, scheduler};
 use tokio::time::Instant;
 
 use super::Cluster;
 use super::prewrite::PREWRITE_BYTES;
 use super::requests::unexpected;
 use crate::client::{Call, Client};
+use crate::connection::Outgoing;
 use crate::error::{Error, Result};
 
 /// Number of regions that one lookup asks for.
@@ -78,10 +79,9 @@ impl Client {
     }
 
     pub(crate) fn leader_of(&self, key: &[u8]) -> Option<Arc<str>> {
-        let key = keys::encode_key(key);
-        let (leader, must_look_up) = self.leaders().of_key(&key);
+        let (leader, must_look_up) = self.leaders().of_key(&keys::lookup_key(key));
         if must_look_up {
-            let client = self.clone();
+            let (client, key) = (self.clone(), keys::encode_key(key));
             self.spawn(Box::pin(async move {
                 let request =
                     scheduler::Request::Regions { start: key.clone(), limit: LOOKUP_REGIONS };
@@ -103,11 +103,12 @@ impl Client {
     ) -> Result<Response> {
         let _in_flight = self.admit(&request).await;
         let deadline = Instant::now() + self.timeout();
+        let message = Outgoing { message: Message::Request(request), program };
         loop {
             let call = Call { writes: false, timeout: self.timeout(), server: None };
-            match self.call_with(request.clone(), program, call).await {
+            match self.deliver(&message, call).await {
                 Err(Error::Undetermined { .. }) if Instant::now() < deadline => {}
-                result => return result,
+                result => return Ok(result?.response),
             }
         }
     }

@@ -298,6 +298,8 @@ impl Cluster for Suspended {
     fn send(&self, request: Request) -> Pending<'_, tinykv_client::Result<Response>> {
         let Suspended(others, process) = self;
         let commits = match &request {
+            // A suspended process does not renew its locks.
+            Request::TxnWrite(Write::Heartbeat { .. }) => return Box::pin(std::future::pending()),
             Request::TxnWrite(Write::Prewrite(it)) => it.mode != CommitMode::TwoPhase,
             other => matches!(other, Request::TxnWrite(Write::Commit { .. })),
         };
@@ -341,6 +343,37 @@ async fn a_transaction_that_is_too_old_before_its_commit_fails_for_certain() {
         let result = txn.commit().await;
         assert!(matches!(result, Err(Error::Conflict { .. })), "{commit:?}: {result:?}");
     }
+}
+
+/// A client whose commit step is on its way for longer than a lock lives, while a reader meets its locks.
+struct Delayed(Transactions, Arc<Process>);
+
+impl Cluster for Delayed {
+    fn send(&self, request: Request) -> Pending<'_, tinykv_client::Result<Response>> {
+        let Delayed(others, process) = self;
+        Box::pin(async move {
+            if matches!(request, Request::TxnWrite(Write::Commit { .. })) {
+                let read = timeout(2 * LOCK_TTL, get(others, KEYS[0])).await;
+                assert!(read.is_err(), "the reader has not waited: {read:?}");
+            }
+            process.send(request).await
+        })
+    }
+
+    fn sleep(&self, longest: Duration) -> Pending<'_, ()> {
+        self.1.sleep(longest)
+    }
+
+    fn spawn(&self, _: Pending<'static, ()>) {}
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_slow_commit_keeps_its_locks_alive() {
+    let (others, process) = Stores::new().client(None);
+    set(&others, CommitProtocol::OnePhase, KEYS[0], "old").await;
+    let txns = Transactions::new(Arc::new(Delayed(others.clone(), process)));
+    set(&txns, CommitProtocol::TwoPhase, KEYS[0], "new").await;
+    assert_eq!(get(&others, KEYS[0]).await, ["new"; 2]);
 }
 
 /// A store in whose queue each request waits in vain, while the lock passes to another transaction.
