@@ -17,6 +17,9 @@ use crate::value;
 
 const VERSION: u8 = 1;
 
+/// Bytes that are reserved for a new row.
+const USUAL_BYTES: usize = 256;
+
 /// A row without cells.
 pub(crate) const EMPTY: &[u8] = &[VERSION];
 
@@ -32,25 +35,37 @@ pub fn encode<'a>(cells: impl IntoIterator<Item = (u32, &'a value::Value)>) -> V
 }
 
 pub fn encode_data<'a>(cells: impl IntoIterator<Item = (u32, &'a Value)>) -> Vec<u8> {
-    let (mut row, mut cell) = (vec![VERSION], Vec::new());
+    let mut row = Vec::with_capacity(USUAL_BYTES);
+    row.push(VERSION);
     for (column, value) in cells {
-        let mut put_int =
-            |int: i128| put_varint(&mut cell, ((int << 1) ^ (int >> 127)).cast_unsigned());
-        match value {
-            Value::Null => {}
-            Value::Int(int) => put_int(*int),
-            Value::Date(date) => put_int(time::to_micros((*date).into()).into()),
-            Value::DateTime(moment, _) => put_int(time::to_micros(*moment).into()),
-            Value::Time(micros, _) => put_int((*micros).into()),
-            Value::Double(double) => cell.extend(double.to_le_bytes()),
-            Value::Json(document) => cell.extend(document.stored().as_bytes()),
-            other => cell.extend_from_slice(&other.to_bytes()),
-        }
         put_varint(&mut row, column.into());
-        put_varint(&mut row, if value.is_null() { 0 } else { cell.len() as u128 + 1 });
-        row.append(&mut cell);
+        match value {
+            Value::Null => row.push(0),
+            Value::Int(int) => put_int(&mut row, *int),
+            Value::Date(date) => put_int(&mut row, time::to_micros((*date).into()).into()),
+            Value::DateTime(moment, _) => put_int(&mut row, time::to_micros(*moment).into()),
+            Value::Time(micros, _) => put_int(&mut row, (*micros).into()),
+            Value::Double(double) => put_bytes(&mut row, &double.to_le_bytes()),
+            Value::Json(document) => put_bytes(&mut row, document.stored().as_bytes()),
+            other => put_bytes(&mut row, &other.to_bytes()),
+        }
     }
+    // Transactions account for a row by its length.
+    row.shrink_to_fit();
     row
+}
+
+fn put_bytes(row: &mut Vec<u8>, bytes: &[u8]) {
+    put_varint(row, bytes.len() as u128 + 1);
+    row.extend_from_slice(bytes);
+}
+
+fn put_int(row: &mut Vec<u8>, int: i128) {
+    // Its length takes one byte.
+    let at = row.len();
+    row.push(0);
+    put_varint(row, ((int << 1) ^ (int >> 127)).cast_unsigned());
+    row[at] = (row.len() - at) as u8;
 }
 
 /// Splits a row into its cells; `None` if it is damaged.

@@ -29,7 +29,7 @@ use crate::store::{LocalRows, NamedLocks, Txn};
 use crate::syntax::Parsed;
 use crate::syntax::ast::{self, Data, Show, Statement};
 use data::Request;
-use variables::Variables;
+use variables::{Settings, Variables};
 
 pub(crate) use variables::VERSION;
 
@@ -44,7 +44,7 @@ pub struct Session {
     user: String,
     user_id: u64,
     database: Option<String>,
-    pub(crate) variables: Variables,
+    variables: Variables,
     txn: Option<Txn>,
     /// Whether the open transaction may not write.
     is_read_only: bool,
@@ -59,7 +59,7 @@ pub struct Session {
     /// Names, and marks of the open transaction; `None` is before its first statement.
     savepoints: Vec<(String, Option<usize>)>,
     /// Settings of `SET TRANSACTION` for the next one.
-    next_transaction: Option<Variables>,
+    next_transaction: Option<Box<Variables>>,
     /// The statements of `PREPARE`, by name.
     named: BTreeMap<String, named::Named>,
     plans: plans::Plans,
@@ -216,7 +216,7 @@ impl Session {
             self.failure = None;
         }
         let (kind, start) = (kind_of(&parsed.statement), Instant::now());
-        let time_limit = parsed.time_limit.or_else(|| self.variables.time_limit());
+        let time_limit = parsed.time_limit.or_else(|| self.settings().time_limit);
         self.process.interrupt.reset(time_limit.filter(|_| kind == "select"));
         self.publish(Some(summary));
         let (is_readable, sink) =
@@ -289,6 +289,10 @@ impl Session {
 
     pub(crate) fn database(&self) -> Option<Arc<str>> {
         self.database.as_deref().map(Arc::from)
+    }
+
+    pub(crate) fn settings(&self) -> &Settings {
+        self.variables.settings()
     }
 
     pub(crate) fn is_in_transaction(&self) -> bool {

@@ -236,7 +236,7 @@ impl Table {
 
     /// Returns the key of a row; `None` without a primary key.
     pub(crate) fn row_key(&self, row: &[Value]) -> Option<Bytes> {
-        let mut handle = Vec::new();
+        let mut handle = Vec::with_capacity(key::USUAL_VALUES_BYTES);
         self.primary_key.iter().for_each(|at| self.append_cell(&mut handle, *at, &row[*at]));
         (!handle.is_empty()).then(|| key::row_key(self.id, &handle).into())
     }
@@ -244,6 +244,7 @@ impl Table {
     /// Returns the key of a row's entry in an index.
     pub(crate) fn index_key(&self, index: &Index, row: &[Value], row_key: &[u8]) -> Bytes {
         let mut entry = key::index_prefix(self.id, index.id);
+        entry.reserve(key::USUAL_VALUES_BYTES);
         self.append_entry(&mut entry, index, row, row_key);
         entry.into()
     }

@@ -36,6 +36,9 @@ pub(crate) const ROW_PREFIX_BYTES: usize = 11;
 /// Length of the prefix of an index's entries, which their values follow.
 pub(crate) const INDEX_PREFIX_BYTES: usize = ROW_PREFIX_BYTES + 8;
 
+/// Bytes that are reserved for the values of a key. They suffice for a few integers.
+pub(crate) const USUAL_VALUES_BYTES: usize = 32;
+
 /// The least id of a temporary table. Their keys sort after all others, and never reach the cluster.
 pub(crate) const TEMPORARY_IDS: u64 = 1 << 62;
 pub(crate) const TEMPORARY_KEYS: &[u8] = b"t\xc0";
@@ -192,7 +195,7 @@ pub(crate) fn append_transient(key: &mut Vec<u8>, datum: &datum::Value) {
 
 /// Returns the [transient](append_transient) key of some data.
 pub(crate) fn transient<'a>(data: impl IntoIterator<Item = &'a datum::Value>) -> Vec<u8> {
-    let mut key = Vec::with_capacity(32);
+    let mut key = Vec::with_capacity(USUAL_VALUES_BYTES);
     data.into_iter().for_each(|datum| append_transient(&mut key, datum));
     key
 }

@@ -359,8 +359,14 @@ fn table_order(at: usize) -> Vec<u8> {
 
 /// Turns versions of a row into one list: for each its values and its key, and then the position of their table.
 fn pack<const N: usize>(at: usize, rows: [Row; N]) -> Vec<Value> {
-    let cells = rows.into_iter().flat_map(|it| it.values.into_iter().chain([Value::Bytes(it.key)]));
-    cells.chain([at.into()]).collect()
+    let cells: usize = rows.iter().map(|it| it.values.len() + 1).sum();
+    let mut packed = Vec::with_capacity(cells + 1);
+    for Row { key, mut values } in rows {
+        packed.append(&mut values);
+        packed.push(Value::Bytes(key));
+    }
+    packed.push(at.into());
+    packed
 }
 
 fn unpack<const N: usize>(mut packed: Vec<Value>) -> (usize, [Row; N]) {

@@ -1,9 +1,9 @@
 //! The time that each shape of statement has taken, for the scheduler's console: [`Statements`].
 
 use std::cmp::Reverse;
-use std::collections::HashMap;
 use std::time::Duration;
 
+use foldhash::HashMap;
 use parking_lot::Mutex;
 use proto::monitor::Statement;
 
@@ -16,21 +16,21 @@ pub(crate) struct Statements(Mutex<HashMap<String, Statement>>);
 
 impl Statements {
     pub(crate) fn record(&self, shape: &str, time: Duration) {
-        let mut shapes = self.0.lock();
-        if !shapes.contains_key(shape) {
-            if shapes.len() == SHAPES_MAX {
-                *shapes = top(&shapes, SHAPES_MAX / 2)
-                    .into_iter()
-                    .map(|it| (it.text.clone(), it))
-                    .collect();
-            }
-            shape.clone_into(&mut shapes.entry(shape.to_owned()).or_default().text);
-        }
-        if let Some(sum) = shapes.get_mut(shape) {
-            let us = time.as_micros() as u64;
+        let (mut shapes, us) = (self.0.lock(), time.as_micros() as u64);
+        let add = |sum: &mut Statement| {
             (sum.count, sum.total_us) = (sum.count + 1, sum.total_us + us);
             sum.longest_us = sum.longest_us.max(us);
+        };
+        if let Some(sum) = shapes.get_mut(shape) {
+            return add(sum);
         }
+        if shapes.len() == SHAPES_MAX {
+            *shapes =
+                top(&shapes, SHAPES_MAX / 2).into_iter().map(|it| (it.text.clone(), it)).collect();
+        }
+        let sum = shapes.entry(shape.to_owned()).or_default();
+        shape.clone_into(&mut sum.text);
+        add(sum);
     }
 
     /// Returns the `count` shapes with the most total time.

@@ -1,9 +1,11 @@
 //! The commands of one connection: [`serve`].
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::BTreeMap;
 use std::mem::take;
 use std::rc::Rc;
 use std::sync::Arc;
+
+use foldhash::{HashMap, HashMapExt};
 
 use super::login;
 use super::packet::{Packets, Transport};
@@ -82,11 +84,8 @@ impl Connection<'_> {
         self.capabilities = login::greet(&mut self.packets, &mut self.session)?;
         self.ok()?;
         while self.session.is_in_transaction() || self.session.instance.stopping.check().is_ok() {
-            let variables = &self.session.variables;
-            self.packets.transport.set_timeouts(
-                variables.seconds("wait_timeout"),
-                variables.seconds("net_write_timeout"),
-            );
+            let settings = self.session.settings();
+            self.packets.transport.set_timeouts(settings.idle_timeout, settings.write_timeout);
             fiber::begin_statement();
             let payload = self.packets.receive(PACKET_BYTES_MAX)?;
             match request::command(&payload).and_then(|it| self.command(it)) {
@@ -154,7 +153,7 @@ impl Connection<'_> {
                     Script::new(format!("SELECT * FROM {}", quote_name(&table)).as_bytes())?
                         .only()?;
                 for column in self.session.prepare(&query)? {
-                    let column = response::column(&column, self.session.results_charset());
+                    let column = response::column(&column, self.session.settings().results_charset);
                     self.packets.send(&[column, vec![response::NULL]].concat())?;
                 }
                 self.packets.send(&response::eof(self.status()))
@@ -174,12 +173,12 @@ impl Connection<'_> {
         if self.respond(response::text_row, false, by_template)? {
             return Ok(());
         }
-        let mut script = Script::in_dialect(text, self.session.variables.dialect())?;
+        let mut script = Script::in_dialect(text, self.session.settings().dialect)?;
         if self.capabilities & capability::MULTI_STATEMENTS == 0 {
             return self.execute_text(&script.only()?, false);
         }
         loop {
-            let parsed = script.next_in(self.session.variables.dialect())?;
+            let parsed = script.next_in(self.session.settings().dialect)?;
             self.execute_text(&parsed, !script.is_finished())?;
             if script.is_finished() {
                 return Ok(());
@@ -203,11 +202,8 @@ impl Connection<'_> {
         self.packets.send(&[&[response::NULL], name.as_bytes()].concat())?;
         let (mut file, limit) = (Some(Vec::new()), self.session.instance.options.query_bytes_max);
         loop {
-            let variables = &self.session.variables;
-            self.packets.transport.set_timeouts(
-                variables.seconds("net_read_timeout"),
-                variables.seconds("net_write_timeout"),
-            );
+            let settings = self.session.settings();
+            self.packets.transport.set_timeouts(settings.read_timeout, settings.write_timeout);
             let part = self.packets.receive(PACKET_BYTES_MAX)?;
             if part.is_empty() {
                 let too_large = || {
@@ -235,7 +231,7 @@ impl Connection<'_> {
         let mut writer = ResultWriter {
             packets: &mut self.packets,
             status,
-            charset: self.session.results_charset(),
+            charset: self.session.settings().results_charset,
             encode,
             columns: Vec::new(),
             row: Vec::new(),
@@ -259,7 +255,7 @@ impl Connection<'_> {
         if self.statements.len() == STATEMENTS_MAX || bytes > STATEMENT_BYTES_MAX {
             bail!(TooManyStatements, "Too many prepared statements, or too large ones; close some");
         }
-        let parsed = Rc::new(Script::in_dialect(text, self.session.variables.dialect())?.only()?);
+        let parsed = Rc::new(Script::in_dialect(text, self.session.settings().dialect)?.only()?);
         let columns = self.session.describe(&parsed)?;
         let count = |count: usize| {
             u16::try_from(count).map_err(|_| error!(TooComplex, "Too many placeholders or columns"))
@@ -274,7 +270,7 @@ impl Connection<'_> {
             ResultColumn { name: "?".to_owned(), ty: Type::TEXT, ..ResultColumn::default() },
             self.status(),
         );
-        let charset = self.session.results_charset();
+        let charset = self.session.settings().results_charset;
         send_columns(&mut self.packets, &vec![parameter; parsed.parameters], status, charset)?;
         self.statements.insert(
             self.last_statement.into(),
@@ -320,7 +316,7 @@ impl Connection<'_> {
     fn status(&self) -> Status {
         Status {
             is_in_transaction: self.session.is_in_transaction(),
-            is_autocommit: self.session.variables.is_on("autocommit"),
+            is_autocommit: self.session.settings().is_autocommit,
             has_more_results: false,
             warnings: self.session.warnings.len().try_into().unwrap_or(u16::MAX),
         }

@@ -25,6 +25,10 @@ pub(super) const FAST_AUTH_SUCCESS: &[u8] = &[1, 3];
 /// Maximum length of an error message in bytes.
 const MESSAGE_BYTES_MAX: usize = 511;
 
+/// Bytes that are reserved for the description of a column, and for an OK packet beside its text.
+const COLUMN_BYTES: usize = 96;
+const OK_BYTES: usize = 32;
+
 /// State of the session, which ends each response.
 #[derive(Clone, Copy, Default)]
 pub(super) struct Status {
@@ -58,7 +62,8 @@ pub(super) fn auth_switch(plugin: &str, nonce: &[u8]) -> Vec<u8> {
 }
 
 pub(super) fn ok(done: &Done, status: Status) -> Vec<u8> {
-    let mut out = vec![0];
+    let mut out = Vec::with_capacity(OK_BYTES + done.info.len());
+    out.push(0);
     put_length(&mut out, done.affected_rows);
     put_length(&mut out, done.last_insert_id);
     out.put_u16_le(status.flags());
@@ -87,7 +92,7 @@ pub(super) fn prepared(statement: u32, columns: u16, parameters: u16) -> Vec<u8>
 /// Describes a column whose text is sent in `charset`.
 pub(super) fn column(column: &ResultColumn, charset: Charset) -> Vec<u8> {
     let (ty, [database, table, name], mut out) =
-        (&Type::from(&column.ty), &column.origin, Vec::new());
+        (&Type::from(&column.ty), &column.origin, Vec::with_capacity(COLUMN_BYTES));
     for text in ["def", database, &column.table, table, &column.name, name] {
         put_string(&mut out, text.as_bytes());
     }

@@ -1,11 +1,11 @@
 //! A client that follows the scheduler's list of stores: [`Discovery`].
 
-use std::collections::HashMap;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
 use client::{Client, Cluster, Error, Pending, Result};
+use foldhash::HashMap;
 use parking_lot::RwLock;
 use proto::scheduler::{self, StoreState};
 use proto::txn::Read;

@@ -26,13 +26,13 @@ impl Session {
                 ),
                 true => self
                     .next_transaction
-                    .get_or_insert_with(|| self.variables.clone())
+                    .get_or_insert_with(|| Box::new(self.variables.clone()))
                     .set(name, value)?,
                 false => variables.set(name, value)?,
             }
         }
         let old = std::mem::replace(&mut self.variables, variables);
-        if !old.is_on("autocommit") && self.variables.is_on("autocommit") {
+        if !old.settings().is_autocommit && self.settings().is_autocommit {
             self.commit()?;
         }
         Ok(())

@@ -6,7 +6,7 @@ use super::plans::{Planned, Snapshot};
 use super::transaction::Access;
 use super::{Session, maintenance};
 use crate::catalog::Table;
-use crate::datum::{Collation, PACKET_BYTES_MAX, Value};
+use crate::datum::{Collation, Value};
 use crate::error::{Error, Kind, Result, bail, public};
 use crate::executor::{Changes, Collected, Executor, Resources};
 use crate::plan::Statement;
@@ -168,16 +168,13 @@ impl Session {
             store: &self.instance.store,
             interrupt: &self.process.interrupt,
             memory_max: self.instance.options.query_bytes_max,
-            recursion_max: self.variables.number("cte_max_recursion_depth") as usize,
-            concat_bytes_max: self
-                .variables
-                .number("group_concat_max_len")
-                .clamp(4, PACKET_BYTES_MAX as u64) as usize,
-            mode: self.variables.mode(),
-            zone: self.variables.zone(),
+            recursion_max: self.settings().recursion_max,
+            concat_bytes_max: self.settings().concat_bytes_max,
+            mode: self.settings().mode,
+            zone: self.settings().zone,
             now: chrono::Utc::now().naive_utc(),
             locks: &self.locks,
-            pushes_down: self.variables.is_on("tinysql_pushdown"),
+            pushes_down: self.settings().pushes_down,
         }
     }
 
@@ -249,10 +246,7 @@ impl Session {
         Executor::new(resources, txn, planned.slots)
             .with(parameters, &planned.read_slots)
             .enforcing(
-                planned
-                    .references
-                    .as_deref()
-                    .filter(|_| self.variables.is_on("foreign_key_checks")),
+                planned.references.as_deref().filter(|_| self.settings().checks_foreign_keys),
             )
     }
 
@@ -283,7 +277,7 @@ impl Session {
                 })?;
             }
             (Statement::Update { rows, .. } | Statement::Delete { rows, .. }, _)
-                if !rows.is_restricted && self.variables.is_on("sql_safe_updates") =>
+                if !rows.is_restricted && self.settings().has_safe_updates =>
             {
                 bail!(
                     UnsafeUpdate,

@@ -93,9 +93,7 @@ impl Session {
             self.commit()?;
         }
         let catalog = self.instance.store.current_catalog()?;
-        let mut editor = self
-            .instance
-            .editor(self.variables.seconds("lock_wait_timeout"), &self.process.interrupt);
+        let mut editor = self.instance.editor(self.settings().table_wait, &self.process.interrupt);
         editor.options.local.clone_from(&self.local_rows);
         let dependencies = Dependencies::new(false);
         let (result, temporary, warnings) = self.with_environment(
@@ -108,7 +106,7 @@ impl Session {
                     editor,
                     environment,
                     resources: self.resources(),
-                    checks_foreign_keys: self.variables.is_on("foreign_key_checks"),
+                    checks_foreign_keys: self.settings().checks_foreign_keys,
                     temporary: self.temporary.clone(),
                     filled: None,
                     warnings: Vec::new(),

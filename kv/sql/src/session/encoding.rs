@@ -43,7 +43,7 @@ impl Session {
             Value::Bytes(bytes) => bytes.is_ascii(),
             _ => true,
         };
-        if self.variables.contains("character_set_client", Charset::Latin1.name())
+        if self.settings().client_charset == Charset::Latin1
             && !(parsed.is_ascii && parameters.iter().all(is_ascii))
         {
             return Err(Error::unsupported(
@@ -54,12 +54,7 @@ impl Session {
     }
 
     pub(super) fn encoder<'a>(&self, sink: &'a mut dyn Sink) -> Encoder<'a> {
-        Encoder { sink, charset: self.results_charset() }
-    }
-
-    pub(crate) fn results_charset(&self) -> Charset {
-        // With `binary` or null, text is sent as it is stored, in UTF-8.
-        Charset::named(&self.variables.text("character_set_results")).unwrap_or(Charset::Utf8mb4)
+        Encoder { sink, charset: self.settings().results_charset }
     }
 }
 

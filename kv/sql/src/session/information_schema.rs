@@ -271,7 +271,7 @@ impl Session {
         Ok(rows(&Visible {
             catalog: &catalog,
             user,
-            zone: self.variables.zone(),
+            zone: self.settings().zone,
             databases: databases
                 .map(|(name, it)| (name.as_str(), *it))
                 .chain([(INFORMATION_SCHEMA, Collation::default())])
@@ -288,7 +288,7 @@ impl Session {
     ) -> Result<BTreeMap<u64, u64>> {
         let counted = tables.into_iter().filter(|it| it.auto_increment().is_some());
         let counters: Vec<u64> = counted.map(|it| it.counter_id).collect();
-        let editor = self.instance.editor(self.variables.lock_wait(), &self.process.interrupt);
+        let editor = self.instance.editor(self.settings().lock_wait, &self.process.interrupt);
         editor.store.next_values(editor.options, &counters)
     }
 

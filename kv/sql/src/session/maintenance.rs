@@ -17,7 +17,7 @@ const OLD_COLLATION_NOTE: &str = "It sorts text as version 0.1.0 did; \
 impl Session {
     pub(super) fn check_tables(&mut self, names: &[ast::TableName]) -> Result<Rows> {
         self.commit_unless_locked()?;
-        let editor = self.instance.editor(self.variables.lock_wait(), &self.process.interrupt);
+        let editor = self.instance.editor(self.settings().lock_wait, &self.process.interrupt);
         let mut txn = Txn::begin(editor.store, editor.options)?;
         let (catalog, mut rows) = (editor.store.catalog_at(txn.read_ts)?, Vec::new());
         for name in names {
@@ -44,7 +44,7 @@ impl Session {
         operation: &str,
     ) -> Result<Rows> {
         self.commit()?;
-        let editor = self.instance.editor(self.variables.lock_wait(), &self.process.interrupt);
+        let editor = self.instance.editor(self.settings().lock_wait, &self.process.interrupt);
         let (catalog, mut rows) = (editor.store.current_catalog()?, Vec::new());
         for name in names {
             let name = name.resolve(self.database.as_deref())?;

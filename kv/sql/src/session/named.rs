@@ -58,7 +58,7 @@ impl Session {
         if self.named.len() == NAMED_MAX || kept + name.len() + text.len() > PACKET_BYTES_MAX {
             bail!(TooManyStatements, "Too many prepared statements, or too large ones; close some");
         }
-        let dialect = self.variables.dialect();
+        let dialect = self.settings().dialect;
         let parsed = Script::in_dialect(&text, dialect)?.only()?;
         if matches!(parsed.statement, Statement::Prepare(..) | Statement::Execute(..)) {
             return Err(Error::unsupported("PREPARE or EXECUTE in a prepared statement"));

@@ -1,10 +1,10 @@
 //! Plans statements, and keeps the plans of those that may come again: [`Plans`].
 
 use std::borrow::Cow;
-use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
 use client::Timestamp;
+use foldhash::HashMap;
 
 use super::Session;
 use crate::catalog::{AllStatistics, Catalog, References, Table};
@@ -137,12 +137,12 @@ impl Session {
         snapshot: Snapshot,
     ) -> Result<Arc<Planned>> {
         let statistics = Arc::downgrade(&self.instance.store.statistics.all());
-        let limit = id.and_then(|_| self.variables.select_limit());
+        let limit = id.and_then(|_| self.settings().select_limit);
         let settings = (
             self.user_id,
-            self.variables.collation(),
-            self.variables.mode(),
-            self.variables.zone(),
+            self.settings().collation,
+            self.settings().mode,
+            self.settings().zone,
             snapshot.is_serializable,
             limit,
         );
@@ -208,10 +208,10 @@ impl Session {
             variable: &|name| self.variable(name),
             system_table: &|name, subjects| self.system_table(name, subjects),
             temporary: &self.temporary,
-            zone: self.variables.zone(),
+            zone: self.settings().zone,
             now: chrono::Utc::now().naive_utc(),
-            collation: self.variables.collation(),
-            mode: self.variables.mode(),
+            collation: self.settings().collation,
+            mode: self.settings().mode,
             read_ts,
             is_serializable,
             statistics: &self.instance.store.statistics.all(),

@@ -50,7 +50,7 @@ impl Session {
             }
             Show::CreateTable(name) => {
                 let catalog = catalog()?;
-                let shown = |text| syntax::requoted(text, self.variables.dialect());
+                let shown = |text| syntax::requoted(text, self.settings().dialect);
                 let name = self.visible(&catalog, name)?;
                 match catalog.views.get(&name).filter(|_| !self.temporary.contains_key(&name)) {
                     Some(view) => one_row(
@@ -66,7 +66,7 @@ impl Session {
                         let table =
                             self.temporary.get(&name).map_or_else(|| catalog.table(&name), Ok)?;
                         let next_id = self.next_ids([&**table])?.into_values().next();
-                        let text = describe::create_table(table, self.variables.zone(), next_id);
+                        let text = describe::create_table(table, self.settings().zone, next_id);
                         one_row(&["Table", "Create Table"], &[&name.table, &shown(text)])
                     }
                 }
@@ -75,7 +75,7 @@ impl Session {
                 self.check_database(name)?;
                 let collation = catalog()?.database(name).unwrap_or_default();
                 let text = describe::create_database(name, collation, *is_optional);
-                let text = syntax::requoted(text, self.variables.dialect());
+                let text = syntax::requoted(text, self.settings().dialect);
                 one_row(&["Database", "Create Database"], &[name, &text])
             }
             Show::Grants(name) => {

@@ -1,7 +1,8 @@
 //! Statements that arrive as text, and the parsed [templates](Template) of recent ones: [`Templates`].
 
-use std::collections::HashMap;
 use std::sync::Arc;
+
+use foldhash::HashMap;
 
 use super::Session;
 use crate::error::{Result, public};
@@ -43,7 +44,7 @@ impl Session {
         match self.execute_by_template(text, sink) {
             Some(result) => Ok(result?),
             None => {
-                let script = Script::in_dialect(text, self.variables.dialect())?;
+                let script = Script::in_dialect(text, self.settings().dialect)?;
                 let parsed = script.only().inspect_err(|it| self.note_failure(it))?;
                 self.execute(&parsed, &[], sink)
             }
@@ -55,7 +56,7 @@ impl Session {
     /// # Errors
     /// As [`Script::next_statement`].
     pub fn parse_next(&self, script: &mut Script<'_>) -> public::Result<Parsed> {
-        Ok(script.next_in(self.variables.dialect())?)
+        Ok(script.next_in(self.settings().dialect)?)
     }
 
     /// Returns `None`, and does nothing, if the text has no valid template.
@@ -64,7 +65,7 @@ impl Session {
         text: &[u8],
         sink: &mut dyn Sink,
     ) -> Option<Result<Done>> {
-        let dialect = self.variables.dialect();
+        let dialect = self.settings().dialect;
         let template = Template::of(text, dialect)?;
         let parsed = self.templates.parse((template.text, dialect))?;
         let summary = String::from_utf8_lossy(text.trim_ascii());

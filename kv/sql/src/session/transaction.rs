@@ -69,7 +69,7 @@ impl Session {
     pub(super) fn lock_tables(&mut self, names: &[TableName], is_read_only: bool) -> Result<()> {
         if !is_read_only {
             // Dumps switch the checks off, and lock tables only to be loaded faster.
-            if self.variables.is_on("foreign_key_checks") {
+            if self.settings().checks_foreign_keys {
                 return Err(Error::unsupported("LOCK TABLES ... WRITE; use a transaction"));
             }
             self.warnings.push(Error::unsupported("LOCK TABLES ... WRITE; it was skipped"));
@@ -97,7 +97,7 @@ impl Session {
 
     pub(super) fn commit(&mut self) -> Result<()> {
         let Some(mut txn) = self.take_transaction() else { return Ok(()) };
-        txn.options.lock_wait = self.variables.lock_wait();
+        txn.options.lock_wait = self.settings().lock_wait;
         txn.options.local.clone_from(&self.local_rows);
         txn.commit()
     }
@@ -141,9 +141,7 @@ impl Session {
                 Err(error) => error,
             };
             match error.kind {
-                Kind::TableFrozen
-                    if start.elapsed() < self.variables.seconds("lock_wait_timeout") =>
-                {
+                Kind::TableFrozen if start.elapsed() < self.settings().table_wait => {
                     self.instance.store.sleep(FROZEN_PAUSE, &options.interrupt)?;
                     self.instance.store.current_catalog()?;
                 }
@@ -186,7 +184,7 @@ impl Session {
     }
 
     pub(super) fn begin_implicitly(&mut self) {
-        if self.txn.is_none() && !self.variables.is_on("autocommit") {
+        if self.txn.is_none() && !self.settings().is_autocommit {
             let options = self.begin(None, None);
             self.txn = Some(Txn::deferred(&self.instance.store, options));
         }
@@ -195,21 +193,25 @@ impl Session {
     /// Sets the access mode of a new transaction, and returns its options.
     fn begin(&mut self, is_optimistic: Option<bool>, is_read_only: Option<bool>) -> TxnOptions {
         self.is_read_only = is_read_only.unwrap_or_else(|| self.next_is_read_only());
-        self.take_options(
-            is_optimistic.unwrap_or_else(|| self.variables.contains("tidb_txn_mode", "optimistic")),
-        )
+        self.take_options(is_optimistic.unwrap_or_else(|| self.settings().is_optimistic))
     }
 
     fn next_is_read_only(&self) -> bool {
-        self.next_transaction.as_ref().unwrap_or(&self.variables).is_on("transaction_read_only")
+        self.next_transaction.as_deref().unwrap_or(&self.variables).settings().is_read_only
     }
 
     /// Returns the options of a new transaction, and forgets those that were set for it alone.
     pub(super) fn take_options(&mut self, is_optimistic: bool) -> TxnOptions {
         TxnOptions {
-            isolation: self.next_transaction.take().as_ref().unwrap_or(&self.variables).isolation(),
+            isolation: self
+                .next_transaction
+                .take()
+                .as_deref()
+                .unwrap_or(&self.variables)
+                .settings()
+                .isolation,
             is_optimistic,
-            lock_wait: self.variables.lock_wait(),
+            lock_wait: self.settings().lock_wait,
             bytes_max: self.instance.options.txn_bytes_max,
             interrupt: self.process.interrupt.clone(),
             local: self.local_rows.clone(),

@@ -1,14 +1,14 @@
 //! System variables and user variables of a session: [`Variables`].
 
-use std::borrow::Cow;
+mod settings;
+
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use crate::datum::{Charset, Collation, PACKET_BYTES_MAX, Value, Zone};
 use crate::error::{Result, bail, error};
-use crate::mode::{self, SqlMode};
-use crate::store::Isolation;
-use crate::syntax::Dialect;
+use crate::mode;
+
+pub(crate) use settings::Settings;
 
 /// The version that clients are told. They choose their dialect by its first part.
 pub(crate) const VERSION: &str = concat!("8.4.0-tinysql-", env!("CARGO_PKG_VERSION"));
@@ -137,19 +137,37 @@ const SYSTEM: &[(&str, Domain)] = &[
     ("version_comment", FixedText("tinysql on tinykv")),
 ];
 
+/// The variables of a session.
+#[derive(Clone, Debug)]
+pub(crate) struct Variables {
+    values: Values,
+    settings: Settings,
+}
+
 /// The variables that were set. Names are in lower case; those of user variables begin with `@`.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct Variables(BTreeMap<String, Value>);
+#[derive(Clone, Debug)]
+struct Values(BTreeMap<String, Value>);
+
+impl Values {
+    fn get(&self, name: &str) -> Option<Value> {
+        if name.starts_with('@') {
+            return Some(self.0.get(name).cloned().into());
+        }
+        let (name, domain) = find(name)?;
+        Some(self.0.get(name).cloned().unwrap_or_else(|| domain.default()))
+    }
+}
 
 impl Variables {
     /// Returns the variables of a new session. 0 leaves `wait_timeout` at its default.
     pub(super) fn with_idle_seconds(seconds: u64) -> Variables {
-        Variables(
-            (seconds > 0)
-                .then(|| ("wait_timeout".to_owned(), seconds.into()))
-                .into_iter()
-                .collect(),
-        )
+        let timeout = (seconds > 0).then(|| ("wait_timeout".to_owned(), seconds.into()));
+        let values = Values(timeout.into_iter().collect());
+        Variables { settings: Settings::of(&values), values }
+    }
+
+    pub(super) fn settings(&self) -> &Settings {
+        &self.settings
     }
 
     /// Returns the names of the system variables, and whether each is a switch.
@@ -158,16 +176,12 @@ impl Variables {
     }
 
     pub(super) fn get(&self, name: &str) -> Option<Value> {
-        if name.starts_with('@') {
-            return Some(self.0.get(name).cloned().into());
-        }
-        let (name, domain) = find(name)?;
-        Some(self.0.get(name).cloned().unwrap_or_else(|| domain.default()))
+        self.values.get(name)
     }
 
     /// Returns the value of a variable, unless it has never been set.
     pub(super) fn assigned(&self, name: &str) -> Option<Value> {
-        self.0.get(name).cloned()
+        self.values.0.get(name).cloned()
     }
 
     /// Sets a variable; `None` means its default.
@@ -184,6 +198,7 @@ impl Variables {
             (None, _) => bail!(UnknownVariable, "Unknown system variable '{name}'"),
         };
         let others = self
+            .values
             .0
             .iter()
             .filter(|(other, _)| *other != name)
@@ -202,78 +217,13 @@ impl Variables {
                 .map(|it| ("character_set_connection", it.charset().name().into())),
             _ => None,
         };
-        self.0.extend(
+        self.values.0.extend(
             linked.into_iter().chain([(name, value)]).map(|(name, it)| (name.to_owned(), it)),
         );
-        Ok(())
-    }
-
-    pub(super) fn number(&self, name: &str) -> u64 {
-        self.get(name).map_or(0, |it| it.to_int() as u64)
-    }
-
-    pub(crate) fn is_on(&self, name: &str) -> bool {
-        self.number(name) != 0
-    }
-
-    /// Returns a timeout, which is at least a second.
-    pub(crate) fn seconds(&self, name: &str) -> Duration {
-        Duration::from_secs(self.number(name).max(1))
-    }
-
-    /// Whether a variable was set to text that contains a word.
-    pub(super) fn contains(&self, name: &str, word: &str) -> bool {
-        self.0.get(name).is_some_and(|it| it.to_text().contains(word))
-    }
-
-    /// Returns a system variable as text.
-    pub(super) fn text(&self, name: &str) -> Cow<'_, str> {
-        match (self.0.get(name), find(name)) {
-            (Some(value), _) => value.to_text(),
-            (None, Some((_, Text(text) | OneOf(&[text, ..])))) => text.into(),
-            _ => "".into(),
+        if !name.starts_with('@') {
+            self.settings = Settings::of(&self.values);
         }
-    }
-
-    /// Returns the collation of literals.
-    pub(super) fn collation(&self) -> Collation {
-        let set = self.0.get("collation_connection").and_then(|it| Collation::named(&it.to_text()));
-        set.unwrap_or_default()
-    }
-
-    pub(super) fn zone(&self) -> Zone {
-        self.0.get("time_zone").and_then(|it| Zone::named(&it.to_text())).unwrap_or(Zone::UTC)
-    }
-
-    pub(crate) fn dialect(&self) -> Dialect {
-        Dialect::new(&self.text("sql_mode"))
-    }
-
-    pub(super) fn mode(&self) -> SqlMode {
-        SqlMode::new(&self.text("sql_mode"))
-    }
-
-    /// Returns the limit of a query that has none of its own.
-    pub(super) fn select_limit(&self) -> Option<u64> {
-        self.0.get("sql_select_limit").map(|it| it.to_int() as u64).filter(|it| *it < u64::MAX)
-    }
-
-    pub(super) fn lock_wait(&self) -> Duration {
-        self.seconds("innodb_lock_wait_timeout")
-    }
-
-    pub(super) fn time_limit(&self) -> Option<Duration> {
-        Some(Duration::from_millis(self.number("max_execution_time"))).filter(|it| !it.is_zero())
-    }
-
-    pub(super) fn isolation(&self) -> Isolation {
-        let levels =
-            [("COMMITTED", Isolation::ReadCommitted), ("SERIALIZABLE", Isolation::Serializable)];
-        levels
-            .into_iter()
-            .find(|(word, _)| self.contains("transaction_isolation", word))
-            .unwrap_or_default()
-            .1
+        Ok(())
     }
 }
 

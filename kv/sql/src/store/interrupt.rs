@@ -1,9 +1,12 @@
 //! Stops a running statement from another thread, or at a deadline: [`Interrupt`].
 
+use std::future::poll_fn;
 use std::io::ErrorKind;
 use std::mem::MaybeUninit;
 use std::net::TcpStream;
+use std::pin::pin;
 use std::sync::{Arc, Weak};
+use std::task::{Context, Poll};
 use std::time::{Duration, Instant};
 
 use socket2::SockRef;
@@ -62,6 +65,10 @@ impl Interrupt {
     /// Fails if the statement has to stop. Other sessions of the thread may run first.
     pub(crate) fn check(&self) -> Result<()> {
         fiber::share();
+        self.verdict()
+    }
+
+    fn verdict(&self) -> Result<()> {
         match *self.state.borrow() {
             State { is_raised: true, .. } | State { is_evicted: true, .. } => Err(interrupted()),
             State { deadline: Some(deadline), .. } if deadline <= Instant::now() => {
@@ -92,19 +99,29 @@ impl Interrupt {
         runtime: &Handle,
         future: impl Future<Output = T>,
     ) -> Result<T> {
+        let (mut future, mut stop) = (pin!(future), pin!(self.stopped()));
+        let poll = |context: &mut Context<'_>| {
+            self.verdict()?;
+            match future.as_mut().poll(context) {
+                Poll::Ready(output) => Poll::Ready(Ok(output)),
+                Poll::Pending => stop.as_mut().poll(context).map(Err),
+            }
+        };
+        fiber::wait(runtime, poll_fn(poll))
+    }
+
+    /// Waits until the statement has to stop, and returns its error.
+    async fn stopped(&self) -> Error {
         let (mut state, deadline) = (self.state.subscribe(), self.state.borrow().deadline);
         let expiry = async {
             tokio::time::sleep_until(deadline?.into()).await;
             Some(())
         };
-        fiber::wait(runtime, async {
-            tokio::select! {
-                biased;
-                _ = state.wait_for(|it| it.is_raised || it.is_evicted) => Err(interrupted()),
-                Some(()) = expiry => Err(timed_out()),
-                output = future => Ok(output),
-            }
-        })
+        tokio::select! {
+            biased;
+            _ = state.wait_for(|it| it.is_raised || it.is_evicted) => interrupted(),
+            Some(()) = expiry => timed_out(),
+        }
     }
 
     /// Like `block_on`, but also fails when the client disconnects, so that its locks are released.

@@ -6,11 +6,12 @@
 //! A holder that takes long loses the turn to the first waiter, whose key may well be free. The others stay: at the stores
 //! each would commit alone, and keep every later holder waiting in turn.
 
-use std::collections::{HashMap, VecDeque};
+use std::collections::VecDeque;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use client::Timestamp;
+use foldhash::{HashMap, HashMapExt};
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
 

@@ -18,7 +18,7 @@
 mod group;
 mod locks;
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::BTreeMap;
 use std::mem::take;
 use std::ops::Range;
 use std::sync::Arc;
@@ -26,6 +26,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use client::Timestamp;
+use foldhash::{HashMap, HashMapExt};
 use futures_util::future::try_join_all;
 use proto::txn::ReadPoint;
 

@@ -16,12 +16,12 @@
 //! A guest is one that arrived before the snapshot was taken, so it sees all that it must. It never waits for a lock,
 //! and is evicted if it takes long: either would delay the others for rows that they do not need.
 
-use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use client::Timestamp;
+use foldhash::{HashMap, HashMapExt};
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
