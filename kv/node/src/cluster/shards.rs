@@ -20,6 +20,7 @@
 mod collected;
 mod commit_ts;
 mod confirmed;
+mod contention;
 mod deferred_locks;
 mod deposed;
 mod hold_queue;

@@ -451,6 +451,14 @@ fn a_step_that_changes_nothing_takes_no_entry() {
 }
 
 #[test]
+fn a_prewrite_that_conflicts_takes_no_entry_on_a_cached_lsm() {
+    let mut world = World::new(cached_lsm);
+    world.run(commit(&["a"], 200));
+    assert!(matches!(error(&world.run(commit(&["b", "a"], 150))), KeyError::WriteConflict { .. }));
+    assert_eq!(world.proposed(), 1);
+}
+
+#[test]
 fn a_status_check_takes_no_entry_on_any_engine_unless_it_writes() {
     for engine in ENGINES {
         let mut world = World::new(engine);

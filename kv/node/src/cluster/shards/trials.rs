@@ -18,9 +18,10 @@ use std::sync::Arc;
 
 use engine::NoWait;
 use mark::mark;
-use proto::txn::{PessimisticLock, Target, Write as Step};
+use proto::txn::{PessimisticLock, Target, Timestamp, Write as Step};
 
 use super::commit_ts::{Leadership, leadership, read_ts};
+use super::contention::Contention;
 use super::key_index::{KeyIndex, steps};
 use super::proofs::Claim;
 use super::view::RoundView;
@@ -34,7 +35,7 @@ type Boxed<R> = Box<RoutedWrite<R>>;
 /// Maximum number of keys of a step that is tried, since the raft thread executes it.
 const KEYS_MAX: usize = 64;
 
-/// The same limit for a prewrite, whose trial is usually in vain.
+/// The same limit for a prewrite, whose trial is often in vain.
 const PREWRITE_KEYS_MAX: usize = 16;
 
 /// Maximum bytes of keys and values of a step that is tried.
@@ -49,6 +50,7 @@ pub(super) struct Trials<R> {
     /// By the tag of the read.
     waiting: BTreeMap<u64, Trial<R>>,
     keys: KeyIndex,
+    contention: Contention,
 }
 
 #[derive(Debug)]
@@ -82,7 +84,11 @@ pub(super) struct Ended<R> {
 
 impl<R> Default for Trials<R> {
     fn default() -> Trials<R> {
-        Trials { waiting: BTreeMap::new(), keys: KeyIndex::default() }
+        Trials {
+            waiting: BTreeMap::new(),
+            keys: KeyIndex::default(),
+            contention: Contention::default(),
+        }
     }
 }
 
@@ -100,7 +106,15 @@ impl<R> Trials<R> {
             return Some(Purpose::Lock);
         }
         let may_share = others.iter().all(|tag| self.waiting[tag].purpose == Purpose::Answer);
-        (may_share && may_change_nothing(view, &write.chunk)).then_some(Purpose::Answer)
+        let is_plain =
+            |step: &Step| matches!(step, Step::Prewrite(it) if !self.contention.may_stop(it));
+        let is_worth = may_share && !steps(&write.chunk).any(is_plain);
+        (is_worth && may_change_nothing(view, &write.chunk)).then_some(Purpose::Answer)
+    }
+
+    /// Records a proposal, which later prewrites of its keys may meet.
+    pub(super) fn proposes(&mut self, chunk: &Chunk, max_read_ts: Timestamp) {
+        self.contention.proposes(chunk, max_read_ts);
     }
 
     /// Requests the read index for a trial. Returns the tag of a trial that needs none, and can run at once.
@@ -228,10 +242,6 @@ fn may_change_nothing(view: &mut RoundView, chunk: &Chunk) -> bool {
         return false;
     }
     let Ok(view) = view.get() else { return false };
-    // Nearly all prewrites write, and here each of their keys would cost the raft thread a seek in every level.
-    if matches!(step, Step::Prewrite(_)) && !view.has_keys_in_memory() {
-        return false;
-    }
     match NoWait::run(view, |view| try_step(view, chunk)) {
         Some(tried) => tried.is_some_and(|it| it.changes_nothing),
         // Other steps usually write, and would only be delayed.
