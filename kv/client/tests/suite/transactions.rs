@@ -345,7 +345,7 @@ async fn a_transaction_that_is_too_old_before_its_commit_fails_for_certain() {
     }
 }
 
-/// A client whose commit step is on its way for longer than a lock lives, while a reader meets its locks.
+/// A client whose commit step is on its way for longer than a lock lives, while another writer meets its locks.
 struct Delayed(Transactions, Arc<Process>);
 
 impl Cluster for Delayed {
@@ -353,8 +353,8 @@ impl Cluster for Delayed {
         let Delayed(others, process) = self;
         Box::pin(async move {
             if matches!(request, Request::TxnWrite(Write::Commit { .. })) {
-                let read = timeout(2 * LOCK_TTL, get(others, KEYS[0])).await;
-                assert!(read.is_err(), "the reader has not waited: {read:?}");
+                let write = set(others, CommitProtocol::OnePhase, KEYS[0], "other");
+                assert!(timeout(2 * LOCK_TTL, write).await.is_err(), "the writer has not waited");
             }
             process.send(request).await
         })
