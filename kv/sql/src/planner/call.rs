@@ -2,6 +2,7 @@
 
 use super::collation::{constant, has_collation};
 use super::comparison::{check_dates, comparable};
+use super::quotient::unrounded;
 use super::{Planner, folding, overload};
 
 use super::operand::{self, as_json, as_number, operand_columns, read};
@@ -175,7 +176,7 @@ impl Planner<'_> {
         };
         let function = Function::named(&call.name);
         let argument = |(at, it)| match function {
-            Some(function) if function.context(at).is_numeric() => self.operand(it),
+            Some(function) if function.context(at).is_numeric() => self.operand(it).map(unrounded),
             // JSON keeps the extra digits of a quotient.
             _ if is_json_value(&call.name, at) => self.operand(it),
             _ if matches!(&*call.name, "<=>" | "as_real") => self.comparand(it),

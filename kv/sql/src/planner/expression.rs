@@ -192,13 +192,13 @@ impl Planner<'_> {
 
     fn cast(&mut self, operand: &ast::Expr, ty: &Type) -> Result<Expr> {
         match *ty {
-            Type::INT => call("signed", vec![self.operand(operand)?]),
-            Type::UNSIGNED => call("unsigned", vec![self.operand(operand)?]),
+            Type::INT => call("signed", vec![unrounded(self.operand(operand)?)]),
+            Type::UNSIGNED => call("unsigned", vec![unrounded(self.operand(operand)?)]),
             Type::Json => call("cast_as_json", vec![as_json(self.expr(operand)?)?]),
             Type::Bytes(_) => Ok(Expr::Cast(Box::new(as_text(self.expr(operand)?)), ty.clone())),
             _ if ty.is_number() => {
                 let convert = |it| Expr::Cast(Box::new(as_number(it)), ty.clone());
-                let cast = convert(match self.operand(operand)? {
+                let cast = convert(match unrounded(self.operand(operand)?) {
                     Expr::Case(parts, own) if own.is_text() => {
                         Expr::Case(map_results(parts, |it| convert(before_text(it))), ty.clone())
                     }

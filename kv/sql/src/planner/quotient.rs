@@ -1,4 +1,4 @@
-//! Arithmetic on two operands, and the extra digits of a quotient, which pass into it through subqueries, and choices such as
+//! Arithmetic on two operands, and the extra digits of a quotient, which pass into it and into numeric functions through subqueries, and choices such as
 //! `IF` and `COALESCE`.
 
 use std::sync::Arc;
@@ -50,7 +50,9 @@ fn may_divide(expr: &Expr) -> bool {
     match expr {
         Expr::Arithmetic(Arithmetic::Divide, ..) => true,
         Expr::Subquery(..) => matches!(expr.ty(), Type::Decimal(..)),
-        _ => drops_digits(expr) && !is_rounding(expr) || expr.children().iter().any(may_divide),
+        // It may be the result of `AVG`.
+        Expr::Field(field) => field.origin.is_none() && matches!(field.ty, Type::Decimal(..)),
+        _ => expr.children().iter().any(may_divide),
     }
 }
 

@@ -52,6 +52,20 @@ fn averages_and_the_quotients_of_subqueries_keep_their_extra_digits_in_arithmeti
 }
 
 #[test]
+fn numeric_functions_and_casts_see_the_extra_digits_of_a_quotient() {
+    assert_equivalent(&[
+        ("SELECT SQRT((SELECT a / 3 FROM f WHERE id = 1))", "SELECT SQRT(0.333333333)"),
+        ("SELECT FORMAT(IFNULL(a / 3, 0), 6) FROM f WHERE id = 1", "SELECT '0.333333'"),
+        ("SELECT CAST((SELECT a / 3) AS DECIMAL(9, 6)) FROM f WHERE id = 1", "SELECT 0.333333"),
+        ("SELECT FLOOR(IF(a, 99999 * a / 100000, 0)) FROM f WHERE id = 1", "SELECT 0"),
+        (
+            "SELECT ABS(AVG(f.id)) * 100, ABS(AVG(f.id)) FROM f, f g WHERE f.id <= g.id",
+            "SELECT 133.3333, 1.3333",
+        ),
+    ]);
+}
+
+#[test]
 fn the_totals_of_a_rollup_make_a_constant_key_null() {
     let expected = "SELECT IF(id, 'x', '') l, a, COUNT(*) FROM f GROUP BY l, a WITH ROLLUP";
     assert_equivalent(&[
