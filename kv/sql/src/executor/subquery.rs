@@ -72,7 +72,10 @@ impl Executor<'_> {
         let size = match test {
             Test::Exists => Size::InMemory(1),
             Test::Scalar => Size::InMemory(2),
-            Test::Any(_) if probes.is_some() || keyed.is_empty() => Size::InMemory(usize::MAX),
+            // Only the probes for a single operand have an answer for every row, and so can replace rows that do not fit.
+            Test::Any(_) if probes.is_some() && query.fields.len() == 1 || keyed.is_empty() => {
+                Size::InMemory(usize::MAX)
+            }
             Test::Any(_) | Test::Rows => Size::ANY,
         };
         let table =
@@ -181,18 +184,17 @@ impl Executor<'_> {
 
     /// Returns the value of `IN` by lookups, until they have cost as much as reading its subquery, if that fits in memory.
     fn test_by_probes(&mut self, subquery: &Subquery, row: &[Expr]) -> Result<Option<Value>> {
-        let (Some(probes), [Expr::Field(operand)]) = (&subquery.probes, row) else {
-            return Ok(None);
-        };
+        let Some(probes) = &subquery.probes else { return Ok(None) };
         let plan = &subquery.query.plan;
         if (subquery.outer.is_empty() && self.tables.contains_key(&ptr::from_ref(plan)))
-            || probes.operand != operand.slot
+            || !row.iter().map(Expr::as_slot).eq(probes.operands.iter().copied().map(Some))
         {
             return Ok(None);
         }
         let is_too_large = self.too_large.contains_key(&ptr::from_ref(plan));
-        if self.slots[operand.slot].is_null() {
-            let has_rows = (is_too_large && subquery.outer.is_empty()).then(|| self.has_rows(plan));
+        if probes.operands.iter().any(|it| self.slots[*it].is_null()) {
+            let is_decided = is_too_large && subquery.outer.is_empty() && row.len() == 1;
+            let has_rows = is_decided.then(|| self.has_rows(plan));
             return Ok(has_rows.transpose()?.map(|it| (!it).then_some(false).into()));
         }
         if !is_too_large && !self.is_rehearsing && self.count_lookup(plan) > probes.count_max {

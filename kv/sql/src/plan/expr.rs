@@ -44,7 +44,7 @@ pub(crate) struct Subquery {
     pub(crate) estimate: Option<Estimate>,
     /// Lookups that may answer `IN` for a few rows.
     pub(crate) probes: Option<Box<Probes>>,
-    /// If it is correlated: outer columns, each with a subquery for all values of that for which it can hold. The narrower come first.
+    /// Outer columns and operands, each with a subquery for all values of that for which it can hold. The narrower come first.
     pub(crate) keys: Vec<(Slot, Arc<Subquery>)>,
     /// Its syntax, under `WITH ROLLUP`, whose keys are recognized by that.
     pub(crate) source: Option<Box<ast::Query>>,
@@ -57,15 +57,22 @@ pub(crate) struct Estimate {
     pub(crate) cost: f64,
 }
 
-/// Subqueries that tell whether that of `IN` has a row with the operand's value, and one with null.
+/// Subqueries that tell whether that of `IN` has a row with the values of the operands, and one that differs only by nulls.
 #[derive(Debug)]
 pub(crate) struct Probes {
-    pub(crate) operand: Slot,
+    pub(crate) operands: Vec<Slot>,
     pub(crate) equal: Subquery,
-    /// `None` if the column is never null.
+    /// `None` if no column can be null.
     pub(crate) null: Option<Subquery>,
     /// The number of probes that cost as much as reading all rows.
     pub(crate) count_max: usize,
+}
+
+impl Probes {
+    /// Returns those that run for each row.
+    pub(crate) fn per_row(&self) -> impl Iterator<Item = &Subquery> {
+        [&self.equal].into_iter().chain(self.null.iter().filter(|_| self.operands.len() > 1))
+    }
 }
 
 /// How the rows of a subquery become a value.

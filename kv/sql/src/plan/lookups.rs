@@ -4,7 +4,7 @@ use std::{ptr, slice};
 
 use foldhash::{HashMap, HashMapExt};
 
-use super::{Bounds, Expr, Hash, Operator, Plan, Scan, has_subquery};
+use super::{Bounds, Expr, Hash, Operator, Plan, Scan, Subquery, has_subquery};
 
 /// Number of [ranks](Lookup::rank). Lookups that lie deeper are left to the operators in between.
 pub(crate) const RANKS: usize = 6;
@@ -152,17 +152,18 @@ pub(crate) fn lookups_in<'p>(exprs: impl IntoIterator<Item = &'p Expr>) -> Vec<L
 fn of_subqueries<'p>(exprs: impl IntoIterator<Item = &'p Expr>, levels: usize) -> Vec<Lookup<'p>> {
     let mut lookups = Vec::new();
     let Some(levels) = levels.checked_sub(1) else { return lookups };
+    let within = |it: &'p Subquery| it.query.plan.lookups_within(levels);
     for expr in exprs {
         expr.walk(&mut |part| match part {
-            Expr::Subquery(subquery, _) if !subquery.outer.is_empty() => {
-                let first = subquery.probes.as_ref().map_or(&**subquery, |it| &it.equal);
-                lookups.extend(first.query.plan.lookups_within(levels))
-            }
+            Expr::Subquery(subquery, _) if !subquery.outer.is_empty() => match &subquery.probes {
+                Some(probes) => lookups.extend(probes.per_row().flat_map(within)),
+                None => lookups.extend(within(subquery)),
+            },
             // Its probes last until its rows are read, or for good if those do not fit in memory.
             Expr::Subquery(subquery, _)
                 if let Some(probes) = subquery.probes.as_ref().filter(|it| it.count_max > 0) =>
             {
-                let own = probes.equal.query.plan.lookups_within(levels).into_iter();
+                let own = probes.per_row().flat_map(within);
                 lookups.extend(own.map(|it| Lookup { subquery: Some(&subquery.query.plan), ..it }));
             }
             _ => {}

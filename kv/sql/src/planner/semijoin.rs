@@ -21,60 +21,68 @@ const JOINED_KEYS_MAX: f64 = 100_000.0;
 /// Maximum number of outer columns that get keys for each outer row. Each takes a plan of its own.
 const LINKS_MAX: usize = 3;
 
-/// Returns the probes for `operand IN` a subquery, of which `rows` is a copy, if an index leads to the values of its column.
+/// Returns the probes for `row IN` a subquery, of which `rows` is a copy, if an index leads to the values of its columns.
 pub(super) fn probes(
     environment: &Environment<'_>,
     subquery: &Subquery,
     rows: Box<dyn Unplanned>,
-    operand: &Expr,
+    row: &[Expr],
 ) -> Option<Probes> {
-    let (field, slot) = (&subquery.query.fields[0], operand.as_slot()?);
+    let (fields, operands) = (&subquery.query.fields, row.iter().map(Expr::as_slot));
+    let operands: Vec<Slot> = operands.collect::<Option<_>>()?;
     let count_max = match subquery.outer.is_empty() {
         true => (subquery.estimate?.cost / LOOKUP) as usize,
         false if subquery.query.plan.begins_with_lookups() => return None,
         // Its rows would have to be read again for each outer row.
         false => usize::MAX,
     };
-    let exists = |mut rows: Box<dyn Unplanned>, condition: Expr, outer: Vec<Slot>| {
-        let (plan, _) =
-            rows.take(condition).is_none().then(|| rows.plan_for(environment, Wanted::ANY_ONE))?;
-        Some(Subquery { outer, ..Subquery::new(Query { plan, fields: Vec::new() }, Test::Exists) })
+    let exists = |mut rows: Box<dyn Unplanned>, conditions: Vec<Expr>, read: &[Slot]| {
+        let are_taken = conditions.into_iter().all(|it| rows.take(it).is_none());
+        let (plan, _) = are_taken.then(|| rows.plan_for(environment, Wanted::ANY_ONE))?;
+        let is_cheap = read.is_empty() || plan.begins_with_lookups();
+        let (query, outer) = (Query { plan, fields: Vec::new() }, [&subquery.outer, read].concat());
+        is_cheap.then(|| Subquery { outer, ..Subquery::new(query, Test::Exists) })
     };
-    let column = Expr::Field(field.clone());
-    let null = match field.is_not_null {
-        true => None,
-        false => {
-            let condition = call("isnull", vec![column.clone()]).ok()?;
-            Some(exists(rows.copy(environment)?, condition, subquery.outer.clone())?)
+    let is_null = |field: &Arc<Field>| call("isnull", vec![Expr::Field(field.clone())]).ok();
+    let may_be_equal = |(field, operand): (&Arc<Field>, &Expr)| match field.is_not_null {
+        true => Some(equality(field, operand)),
+        false => Some(Expr::Or(vec![equality(field, operand), is_null(field)?])),
+    };
+    let null = match &fields[..] {
+        _ if fields.iter().all(|it| it.is_not_null) => None,
+        [field] => Some(exists(rows.copy(environment)?, vec![is_null(field)?], &[])?),
+        _ => {
+            let conditions = fields.iter().zip(row).map(may_be_equal).collect::<Option<_>>()?;
+            Some(exists(rows.copy(environment)?, conditions, &operands)?)
         }
     };
-    let equality = Expr::Compare(Comparison::Eq, Box::new([column, operand.clone()]));
-    let equal = exists(rows, equality, [&subquery.outer[..], &[slot]].concat())?;
-    equal.query.plan.begins_with_lookups().then_some(Probes {
-        operand: slot,
-        equal,
-        null,
-        count_max,
-    })
+    let equalities = fields.iter().zip(row).map(|(field, operand)| equality(field, operand));
+    let equal = exists(rows, equalities.collect(), &operands)?;
+    Some(Probes { operands, equal, null, count_max })
 }
 
-/// Returns outer columns of a correlated subquery over a join, each with a subquery for at least the values for which that has
-/// rows. These keep the conditions on other outer tables, except the last one, which is uncorrelated. `compared` is the column of
-/// `IN` with its operand.
+fn equality(field: &Arc<Field>, operand: &Expr) -> Expr {
+    Expr::Compare(Comparison::Eq, Box::new([Expr::Field(field.clone()), operand.clone()]))
+}
+
+/// Returns outer columns of a subquery over a join, each with a subquery for at least the values for which that has rows. These
+/// keep the conditions on other outer tables, except the last one, which is uncorrelated. `row` is the left side of `IN`.
 pub(super) fn keys(
     environment: &Environment<'_>,
     mut join: Join,
-    outer: &[Slot],
-    compared: Option<[&Expr; 2]>,
+    subquery: &Subquery,
+    row: &[Expr],
 ) -> Vec<(Slot, Arc<Subquery>)> {
-    let own = join.slots();
-    // `IN` holds only if a row has the value of its operand.
-    let is_plain = |[column, operand]: &[&Expr; 2]| {
-        column.as_slot().is_some_and(|it| own.contains(&it))
-            && (operand.as_slot().is_some() || is_given(operand))
+    let (own, mut outer) = (join.slots(), subquery.outer.clone());
+    // `IN` holds only if a row has the values of its operands.
+    let is_plain = |(field, operand): &(&Arc<Field>, &Expr)| {
+        own.contains(&field.slot) && (operand.as_slot().is_some() || is_given(operand))
     };
-    if let Some(pair) = compared.filter(is_plain) {
-        join.conditions.insert(0, Expr::Compare(Comparison::Eq, Box::new(pair.map(Expr::clone))));
+    let compared = subquery.query.fields.iter().zip(row).filter(is_plain);
+    join.conditions.splice(..0, compared.map(|(field, operand)| equality(field, operand)));
+    // A single operand has the subquery itself for its keys. Those of several tables each narrow the keys of the others.
+    if is_of_several_tables(row) {
+        outer.extend(row.iter().filter_map(Expr::as_slot));
     }
     let is_correlated = |it: &mut Expr| it.slots().iter().any(|slot| !own.contains(slot));
     let correlated: Vec<Expr> = join.conditions.extract_if(.., is_correlated).collect();
@@ -95,13 +103,20 @@ pub(super) fn keys(
         join.conditions.extend(kept.into_iter().cloned());
         Some((other.slot, values(environment, join, field, read)?))
     };
-    // The operand of `IN` has the subquery itself for its keys.
     let others = links.iter().filter(|[_, other]| outer.contains(&other.slot));
     let mut keys: Vec<_> = others.take(LINKS_MAX).filter_map(for_outer_row).collect();
     if let Some([field, other]) = links.first() {
         keys.extend(values(environment, join, field, Vec::new()).map(|it| (other.slot, it)));
     }
     keys
+}
+
+fn is_of_several_tables(row: &[Expr]) -> bool {
+    let mut tables = row.iter().filter_map(|it| match it {
+        Expr::Field(field) => Some(&field.qualifier),
+        _ => None,
+    });
+    tables.next().is_some_and(|first| tables.any(|it| it != first))
 }
 
 /// Plans the values of a column in the rows of a join that reads some outer slots.

@@ -53,7 +53,7 @@ impl Planner<'_> {
     pub(super) fn exists(&mut self, query: &ast::Query) -> Result<Expr> {
         let (mut subquery, Copies { join, .. }) = self.subquery(query, Test::Exists, &[])?;
         subquery.keys = join
-            .map(|it| semijoin::keys(&self.environment, it, &subquery.outer, None))
+            .map(|it| semijoin::keys(&self.environment, it, &subquery, &[]))
             .unwrap_or_default();
         if let (Some(expansion), ast::Body::Select(select)) = (&mut self.expansion, &query.body)
             && let [ast::Item::All(_, span)] = &select.items[..]
@@ -93,16 +93,12 @@ impl Planner<'_> {
             }
             converted.push(operand);
         }
-        if let ([operand], [field]) = (&converted[..], &subquery.query.fields[..])
-            && computed.is_empty()
-            && operand.ty().has_keys_of(&field.ty)
-        {
-            let (environment, column) = (&self.environment, Expr::Field(field.clone()));
-            let keys =
-                |it| semijoin::keys(environment, it, &subquery.outer, Some([&column, operand]));
-            subquery.keys = join.map(keys).unwrap_or_default();
-            let probes = whole.and_then(|it| semijoin::probes(environment, &subquery, it, operand));
-            subquery.probes = probes.map(Box::new);
+        if computed.is_empty() && subquery.is_keyed(&converted) {
+            let environment = &self.environment;
+            let keys = join.map(|it| semijoin::keys(environment, it, &subquery, &converted));
+            let probes =
+                whole.and_then(|it| semijoin::probes(environment, &subquery, it, &converted));
+            (subquery.keys, subquery.probes) = (keys.unwrap_or_default(), probes.map(Box::new));
         }
         if !computed.is_empty() {
             subquery.query.plan = subquery.query.plan.then(Operator::Project(computed));
@@ -133,7 +129,7 @@ impl Planner<'_> {
         }
         let environment = &self.environment;
         let estimate = is_in.then(|| rows.estimate(environment)).flatten();
-        copies.whole = (is_in && row.len() == 1).then(|| rows.copy(environment)).flatten();
+        copies.whole = is_in.then(|| rows.copy(environment)).flatten();
         let (planned, is_volatile) =
             (Query::of((fields, rows), environment), self.random_calls > before);
         let source = self.has_rollup().then(|| Box::new(query.clone()));

@@ -75,7 +75,8 @@ fn nested_query(rng: &mut StdRng) -> String {
     let [name, other] = [(); 2].map(|()| COLUMNS.choose(rng).unwrap().0);
     let (exact, limit) = (pick(rng, &[&["i", "u", "t", "id"]]), rng.random_range(1..9));
     let on = link(rng, name, other, exact);
-    match rng.random_range(0..8) {
+    match rng.random_range(0..10) {
+        8 | 9 => compared_rows(rng, [name, exact], &on),
         0 => format!(
             "SELECT id, (SELECT SUM((SELECT COUNT(*) FROM $ z WHERE z.{exact} = y.id - {limit})) FROM $ y WHERE {on} \
              AND EXISTS (SELECT 1 FROM $ w WHERE w.id = y.i + x.i)) FROM $ x ORDER BY id"
@@ -124,6 +125,26 @@ fn nested_query(rng: &mut StdRng) -> String {
              WHERE z.id % 9 = {limit} ORDER BY 1, 2",
             pick(rng, &[&["z.?", "x.?", "z.id", "2"]]).replace('?', exact),
             pick(rng, &[&["", "", "AND y.id > z.id", "UNION SELECT x.?"]]).replace('?', exact)
+        ),
+    }
+}
+
+/// Returns a query with `(a, b) IN (SELECT ...)`, whose operands come from one table or two. `on` correlates the subquery.
+fn compared_rows(rng: &mut StdRng, [a, b]: [&str; 2], on: &str) -> String {
+    let filter = [on, "TRUE", "y.id % 3", "y.id > 30"].choose(rng).unwrap().to_owned();
+    let rest = pick(rng, &[&["", "", "", " GROUP BY 1, 2", " UNION SELECT NULL, NULL"]]);
+    let rows = format!(
+        "{}IN (SELECT y.{a}, y.{b} FROM $ y WHERE {filter}{rest})",
+        pick(rng, &[&["", "", "NOT "]])
+    );
+    match pick(rng, &[&["", "", "JOIN", "LEFT JOIN"]]) {
+        "" => format!(
+            "SELECT x.id, (x.{a}, z.{b}) {rows} FROM $ x JOIN $ z ON z.id = x.id + {} WHERE x.id % 9 = {} ORDER BY 1",
+            rng.random_range(0..2),
+            rng.random_range(0..9)
+        ),
+        join => format!(
+            "SELECT x.id, z.id FROM $ x {join} $ z ON (x.{a}, z.{b}) {rows} ORDER BY 1, 2 LIMIT 200"
         ),
     }
 }

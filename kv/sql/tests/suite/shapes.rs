@@ -542,6 +542,30 @@ fn an_upsert_fetches_the_rows_of_its_duplicates_together() {
 }
 
 #[test]
+fn a_row_of_two_tables_in_a_subquery_joins_them() {
+    let mut shop = Shop::new(Options::default());
+    for (join, count) in [("JOIN", "150"), ("LEFT JOIN", "1100")] {
+        let join = format!(
+            "users u {join} orders o ON (u.id, o.id) IN (SELECT user, total FROM orders WHERE status = 'new')"
+        );
+        assert_eq!(shop.measure(&format!("SELECT COUNT(*) FROM {join}")).0, count, "{join}");
+        shop.assert_linear(&join);
+    }
+}
+
+#[test]
+fn a_few_rows_are_looked_up_in_a_large_subquery() {
+    let mut shop = Shop::new(Options::default());
+    execute(&mut shop.session, "UPDATE orders SET total = NULL WHERE id = 1002").unwrap();
+    let query =
+        "SELECT (id, org) IN (SELECT user, total FROM orders) FROM users WHERE id IN (2, 3, 4)";
+    execute(&mut shop.session, "UPDATE orders SET total = 4 WHERE id = 2003").unwrap();
+    let (result, reads, pairs) = shop.measure(query);
+    assert_eq!(result, "0\nNULL\n1");
+    assert!(reads < 10 && pairs < 30, "{reads} reads, {pairs} pairs");
+}
+
+#[test]
 fn in_is_null_if_a_lookup_finds_only_null() {
     let mut shop = Shop::new(Options::default());
     execute(&mut shop.session, "UPDATE orders SET user = NULL WHERE user = 5").unwrap();

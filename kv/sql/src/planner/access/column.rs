@@ -63,17 +63,7 @@ impl<'a> KeyColumn<'a> {
                     .map(|it| Bounds::Compare(Comparison::Eq, Expr::Constant(it.clone())));
                 Some(Bounds::Any(points.collect()))
             }
-            Expr::Subquery(subquery, row)
-                if subquery.test == Test::Any(Comparison::Eq)
-                    && self.can_list(subquery)
-                    && (row.len() == 1 || subquery.is_keyed(row)) =>
-            {
-                self.among(subquery, row.iter().position(|it| self.is(it))?)
-            }
-            Expr::Subquery(subquery, _) => {
-                let mut keys = subquery.keys.iter();
-                self.among(&keys.find(|(slot, it)| *slot == self.slot && self.can_list(it))?.1, 0)
-            }
+            Expr::Subquery(subquery, row) => self.implied_by_subquery(subquery, row),
             Expr::Call(function, arguments, _) => match (function.name(), &arguments[..]) {
                 ("isnull", [operand]) if self.is(operand) => Some(Bounds::Null),
                 ("not", [test]) if matches!(test, Expr::In(..)) || is_call(test, "isnull") => {
@@ -88,6 +78,23 @@ impl<'a> KeyColumn<'a> {
                 _ => None,
             },
             _ => None,
+        }
+    }
+
+    /// Returns the narrowest list of keys for which a subquery can hold, or `row IN` it.
+    fn implied_by_subquery(&self, subquery: &Arc<Subquery>, row: &[Expr]) -> Option<Bounds> {
+        let is_read = |slot: &Slot| {
+            subquery.outer.contains(slot) || row.iter().any(|it| it.as_slot() == Some(*slot))
+        };
+        let mut keys = subquery.keys.iter().filter(|(slot, _)| *slot == self.slot);
+        let keys = keys.find(|(_, it)| it.outer.iter().all(is_read) && self.can_list(it));
+        let is_list = subquery.test == Test::Any(Comparison::Eq)
+            && self.can_list(subquery)
+            && (row.len() == 1 || subquery.is_keyed(row));
+        match (keys, row.iter().position(|it| self.is(it)).filter(|_| is_list)) {
+            (Some((_, keys)), Some(_)) if !keys.outer.is_empty() => self.among(keys, 0),
+            (_, Some(at)) => self.among(subquery, at),
+            (keys, None) => self.among(&keys?.1, 0),
         }
     }
 
