@@ -187,12 +187,19 @@ impl Executor<'_> {
         let Some(probes) = &subquery.probes else { return Ok(None) };
         let plan = &subquery.query.plan;
         if (subquery.outer.is_empty() && self.tables.contains_key(&ptr::from_ref(plan)))
-            || !row.iter().map(Expr::as_slot).eq(probes.operands.iter().copied().map(Some))
+            || !row.iter().flat_map(Expr::slots).eq(probes.operands.iter().copied())
         {
             return Ok(None);
         }
         let is_too_large = self.too_large.contains_key(&ptr::from_ref(plan));
-        if probes.operands.iter().any(|it| self.slots[*it].is_null()) {
+        let warnings = self.warnings.len();
+        let has_null = self.eval_all(row)?.iter().any(Value::is_null);
+        // The probes compute the operands again, and would repeat the warning.
+        if self.warnings.len() > warnings && !is_too_large {
+            self.warnings.truncate(warnings);
+            return Ok(None);
+        }
+        if has_null {
             let is_decided = is_too_large && subquery.outer.is_empty() && row.len() == 1;
             let has_rows = is_decided.then(|| self.has_rows(plan));
             return Ok(has_rows.transpose()?.map(|it| (!it).then_some(false).into()));

@@ -60,6 +60,7 @@ pub(crate) struct Estimate {
 /// Subqueries that tell whether that of `IN` has a row with the values of the operands, and one that differs only by nulls.
 #[derive(Debug)]
 pub(crate) struct Probes {
+    /// The slots that the operands read.
     pub(crate) operands: Vec<Slot>,
     pub(crate) equal: Subquery,
     /// `None` if no column can be null.
@@ -71,7 +72,10 @@ pub(crate) struct Probes {
 impl Probes {
     /// Returns those that run for each row.
     pub(crate) fn per_row(&self) -> impl Iterator<Item = &Subquery> {
-        [&self.equal].into_iter().chain(self.null.iter().filter(|_| self.operands.len() > 1))
+        let reads_operands =
+            |it: &&Subquery| self.operands.iter().any(|slot| it.outer.contains(slot));
+        let equal = [&self.equal].into_iter().filter(|it| !it.outer.is_empty());
+        equal.chain(self.null.iter().filter(reads_operands))
     }
 }
 

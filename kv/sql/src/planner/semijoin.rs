@@ -12,7 +12,7 @@ use super::cost::LOOKUP;
 use super::join::{Join, Unplanned};
 use super::operand::call;
 use super::selected::Selected;
-use crate::plan::{Expr, Field, Probes, Query, Slot, Subquery, Test};
+use crate::plan::{Expr, Field, Probes, Query, Slot, Subquery, Test, has_subquery};
 use crate::syntax::ast::Comparison;
 
 /// Maximum expected number of keys from several tables. Without its outer row, their join may be a product.
@@ -28,9 +28,14 @@ pub(super) fn probes(
     rows: Box<dyn Unplanned>,
     row: &[Expr],
 ) -> Option<Probes> {
-    let (fields, operands) = (&subquery.query.fields, row.iter().map(Expr::as_slot));
-    let operands: Vec<Slot> = operands.collect::<Option<_>>()?;
+    if row.iter().any(|it| it.is_volatile() || has_subquery(it)) {
+        return None;
+    }
+    let (fields, operands) =
+        (&subquery.query.fields, Vec::from_iter(row.iter().flat_map(Expr::slots)));
     let count_max = match subquery.outer.is_empty() {
+        // Constants are looked up once.
+        true if operands.is_empty() => usize::MAX,
         true => (subquery.estimate?.cost / LOOKUP) as usize,
         false if subquery.query.plan.begins_with_lookups() => return None,
         // Its rows would have to be read again for each outer row.

@@ -1,17 +1,21 @@
 //! Subqueries within expressions.
 
+use std::cmp::Ordering;
 use std::sync::Arc;
 
+use super::call::sort_key;
 use super::collation::strength;
 use super::comparison::{Rule, check_dates, comparable};
 use super::join::{Join, Unplanned};
-use super::operand::operand_columns;
+use super::operand::{call, operand_columns};
 use super::selected::Selected;
 use super::source::with_inlined_literals;
 use super::stages::Stages;
 use super::{Planner, semijoin};
+use crate::datum::Type;
 use crate::error::{Error, Result};
-use crate::plan::{Expr, Operator, Query, Subquery, Test};
+use crate::function::aggregate::Aggregate;
+use crate::plan::{AggregateCall, Expr, Field, Operator, Query, Subquery, Test};
 use crate::syntax::ast::{self, Comparison};
 
 /// Copies of a subquery, from which its [other direction](semijoin) can be planned.
@@ -120,7 +124,7 @@ impl Planner<'_> {
             if is_in || test == Test::Exists {
                 copies.join = stages.necessary_join(&planner.environment);
             }
-            planner.reduce(&mut stages, test, row);
+            planner.reduce(&mut stages, test, row)?;
             Ok((stages.outputs.clone(), Box::new(stages)))
         })?;
         // The rows for `IN` and `ANY` are computed once.
@@ -140,21 +144,53 @@ impl Planner<'_> {
     }
 
     /// Leaves out the rows of a subquery that its test does not need.
-    fn reduce(&self, stages: &mut Stages, test: Test, row: &[Expr]) {
+    fn reduce(&mut self, stages: &mut Stages, test: Test, row: &[Expr]) -> Result<()> {
         if test == Test::Exists {
             stages.slice.count.get_or_insert(1);
+            // The order decides which row is locked.
+            if stages.locked.is_none() {
+                stages.order.clear();
+            }
+        }
+        let ([operand], [field]) = (row, &stages.outputs[..]) else { return Ok(()) };
+        if stages.is_grouped || stages.slice.count.is_some() || stages.locked.is_some() {
+            return Ok(());
+        }
+        if let Some(end) = deciding_end(stages, test, &operand.ty(), field) {
+            return self.keep_end(stages, end);
         }
         // A comparison in another collation could tell equal values apart.
-        if let ([operand], [field]) = (row, &stages.outputs[..])
-            && operand.ty().has_keys_of(&field.ty)
-            && !stages.is_grouped
-            && stages.slice.count.is_none()
-            && stages.locked.is_none()
+        if operand.ty().has_keys_of(&field.ty)
             && let Some(selected) = Selected::of(&stages.join)
         {
             let selected = selected.distinct_by(&self.environment, &[Expr::Field(field.clone())]);
             stages.is_distinct |= !selected.distinct.is_empty();
         }
+        Ok(())
+    }
+
+    /// Reduces the rows of a subquery to the greatest or least value of its column, and one null if it has any.
+    fn keep_end(&mut self, stages: &mut Stages, end: Ordering) -> Result<()> {
+        let field = stages.outputs[0].clone();
+        let column = Expr::Field(field.clone());
+        stages.is_distinct = false;
+        if field.is_not_null {
+            stages.order = vec![sort_key(column, end.is_gt())];
+            stages.slice.count = Some(1);
+            return Ok(());
+        }
+        let result = self.field(&field.name, (field.ty.clone(), field.strength));
+        (stages.is_grouped, stages.group) = (true, vec![call("isnull", vec![column.clone()])?]);
+        (stages.outputs, stages.order) = (vec![result.clone()], Vec::new());
+        let (function, arguments, order) = (Aggregate::Extreme(end), vec![column], Vec::new());
+        stages.aggregates.push(AggregateCall {
+            function,
+            arguments,
+            is_distinct: false,
+            order,
+            result,
+        });
+        Ok(())
     }
 
     /// Converts an operand and a column of a subquery. MySQL compares dates as in a join for `IN`, and as in a list for `NOT IN`.
@@ -166,4 +202,23 @@ impl Planner<'_> {
         let [operand, column] = if is_list { Rule::Dates.apply(pair) } else { pair };
         comparable(operand, column)
     }
+}
+
+/// Returns the end of a subquery's column that alone decides an inequality with any of its values, as the greatest does for `<`.
+/// A correlated subquery has few rows in each run, and its lookups are batched better without a limit.
+fn deciding_end(stages: &Stages, test: Test, operand: &Type, field: &Field) -> Option<Ordering> {
+    let end = match test {
+        Test::Any(Comparison::Lt | Comparison::Le) => Ordering::Greater,
+        Test::Any(Comparison::Gt | Comparison::Ge) => Ordering::Less,
+        _ => return None,
+    };
+    let is_ordered_alike = match &field.ty {
+        ty if ty.is_number() => operand.is_number(),
+        ty => (ty.is_temporal() || matches!(ty, Type::Text(..))) && operand.has_keys_of(ty),
+    };
+    let own = stages.join.slots();
+    let is_plain =
+        stages.windows.is_empty() && stages.having.is_empty() && stages.computed.is_empty();
+    let is_closed = stages.join.read_slots().iter().chain([&field.slot]).all(|it| own.contains(it));
+    (is_ordered_alike && is_plain && is_closed).then_some(end)
 }

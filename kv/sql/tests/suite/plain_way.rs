@@ -75,8 +75,20 @@ fn nested_query(rng: &mut StdRng) -> String {
     let [name, other] = [(); 2].map(|()| COLUMNS.choose(rng).unwrap().0);
     let (exact, limit) = (pick(rng, &[&["i", "u", "t", "id"]]), rng.random_range(1..9));
     let on = link(rng, name, other, exact);
-    match rng.random_range(0..10) {
+    match rng.random_range(0..12) {
         8 | 9 => compared_rows(rng, [name, exact], &on),
+        10 => format!(
+            "SELECT id, x.{name} {} {} (SELECT y.{} FROM $ y WHERE y.id % 5 = {limit} % 6 #) FROM $ x ORDER BY id",
+            pick(rng, &[&["<", "<=", ">", ">="]]),
+            pick(rng, &[&["ANY", "ALL"]]),
+            pick(rng, &[&[name, name, other, "id"]])
+        ),
+        11 => format!(
+            "SELECT id, {} IN (SELECT y.{exact} FROM $ y WHERE {}) FROM $ x WHERE id % 9 = {limit} ORDER BY id",
+            pick(rng, &[&["2", "NULL", "x.id - 1", "COALESCE(x.i, 0)", "NULLIF(x.?, x.i)"]])
+                .replace('?', exact),
+            ["TRUE", "y.id > 30", &on].choose(rng).unwrap()
+        ),
         0 => format!(
             "SELECT id, (SELECT SUM((SELECT COUNT(*) FROM $ z WHERE z.{exact} = y.id - {limit})) FROM $ y WHERE {on} \
              AND EXISTS (SELECT 1 FROM $ w WHERE w.id = y.i + x.i)) FROM $ x ORDER BY id"

@@ -58,6 +58,16 @@ impl Shop {
 
 /// Queries with their results, and the most requests and scanned pairs that they may take.
 const EVERYDAY: &[(&str, &str, usize, usize)] = &[
+    (
+        "SELECT 5 IN (SELECT user FROM orders), (5, 7) IN (SELECT user, id FROM orders)",
+        "1 | 0",
+        6,
+        10,
+    ),
+    ("SELECT id FROM users WHERE id < 4 AND id + 998 NOT IN (SELECT user FROM orders)", "3", 6, 20),
+    ("SELECT id FROM users WHERE id < 4 AND id * 1000 >= ALL (SELECT id FROM orders)", "3", 4, 10),
+    ("SELECT id FROM users WHERE id < 4 AND id > ANY (SELECT total FROM orders)", "2\n3", 4, 10),
+    ("SELECT EXISTS (SELECT * FROM orders ORDER BY total + user)", "1", 1, 2),
     ("SELECT SUM(org) FROM orders o JOIN users u ON u.id = user WHERE o.id <= 200", "900", 4, 200),
     (
         "SELECT SUM(n) FROM (SELECT (SELECT SUM(total) FROM orders WHERE user = u.id) n FROM users u LIMIT 50) d",
