@@ -576,6 +576,24 @@ fn a_few_rows_are_looked_up_in_a_large_subquery() {
 }
 
 #[test]
+fn a_repeated_statement_looks_up_its_own_value() {
+    let mut shop = Shop::new(Options::default());
+    execute(&mut shop.session, "PREPARE has FROM 'SELECT ? IN (SELECT user FROM orders)'").unwrap();
+    for user in [1, 2, 3, 4, 1001, 5, 0, 1000] {
+        let expected = u8::from((1..=1000).contains(&user)).to_string();
+        for query in [
+            format!("SELECT {user} IN (SELECT user FROM orders)"),
+            format!("SELECT id + {user} IN (SELECT user + 1 FROM orders) FROM users WHERE id = 1"),
+            format!("SELECT id * {user} IN (SELECT user FROM orders) FROM users WHERE id = 1"),
+            format!("SET @user = {user}; EXECUTE has USING @user"),
+        ] {
+            let result = shop.measure(&query).0;
+            assert_eq!(result.lines().last(), Some(&*expected), "{query}");
+        }
+    }
+}
+
+#[test]
 fn in_is_null_if_a_lookup_finds_only_null() {
     let mut shop = Shop::new(Options::default());
     execute(&mut shop.session, "UPDATE orders SET user = NULL WHERE user = 5").unwrap();
