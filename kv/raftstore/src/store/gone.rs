@@ -20,7 +20,7 @@
 //!
 //! A region that was merged into another one is gone as well. But on a store where the target has not got that far
 //! in its log, the merge needs the keys. So the peer stays there until the target has them, or is offered a
-//! snapshot that contains them.
+//! snapshot that contains them. The target may be gone itself without knowing it, so it is made to check its own membership.
 //!
 //! Safety: the region that a store knows results from a committed entry. A peer's epoch is never before
 //! the one at which it was added: it accepts no snapshot that does not contain it, and before its first
@@ -209,10 +209,11 @@ impl<M: StateMachine> Store<M> {
             return Some(());
         }
         let target = into.and_then(|into| Some((self.peers.get(&into.region)?, into.version)));
-        if target.is_some_and(|(peer, version)| {
-            peer.region.epoch.version.max(peer.offered_version) < version
-        }) {
+        if let Some((target, version)) = target
+            && target.region.epoch.version.max(target.offered_version) < version
+        {
             mark!("a merged region stays until its target takes the keys");
+            self.doubt_membership(target.region.id);
             return Some(());
         }
         if question == 0 || question != peer.question || !self.is_abandoned(message.region) {

@@ -57,3 +57,11 @@ fn seeds_of_rare_stalls_end() {
         assert_eq!(Store::simulate(&scenario).failure, None, "{seed}");
     }
 }
+
+/// A store that was paused keeps the source of a merge, and an empty peer of its target, which has ceased to exist as well.
+#[test]
+fn a_merged_region_does_not_wait_for_a_target_that_is_gone() {
+    let report = Store::simulate(&Scenario::draw::<Store>(18_706));
+    assert_eq!(report.failure, None);
+    assert!(report.marks.contains(&"a merged region stays until its target takes the keys"));
+}
