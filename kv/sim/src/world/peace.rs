@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 
 use super::{Event, World};
 use crate::ask::{Ask, Command, Scan, TOGETHER};
+use crate::fault::Fault;
 use crate::history::Op;
 use crate::network::Place;
 use crate::outcome::Failure;
@@ -41,9 +42,9 @@ impl<P: Process> World<'_, P> {
         self.read_all(end)?;
         self.end_transactions(end)?;
         let agree = |world: &World<'_, P>| world.disagreement().is_none();
-        let mut until = self.queue.now();
+        let (mut until, repaired) = (self.queue.now(), end + self.repair_pause());
         while !agree(self) {
-            self.be_patient(until, end, "stores agree")?;
+            self.be_patient(until, repaired, "stores agree")?;
             until += SECOND / 4;
             self.run_until(until, |_| false)?;
         }
@@ -51,6 +52,13 @@ impl<P: Process> World<'_, P> {
             self.compare_state(store)?;
         }
         self.ask_each(end)
+    }
+
+    /// Returns the time for which a store may put off a repair: ten times that of an attempt, if its data rots again soon after one.
+    fn repair_pause(&self) -> Micros {
+        let rots = self.scenario.faults.iter().filter(|it| matches!(it.fault, Fault::Rot { .. }));
+        let attempt = self.scenario.features.get("snapshot_ticks").filter(|_| rots.count() > 1);
+        attempt.map_or(0, |ticks| 10 * ticks * self.scenario.tick)
     }
 
     /// Demands that each store serves every kind of request and reports itself as ready, wherever keys live and whoever leads.
