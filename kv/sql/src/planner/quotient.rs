@@ -1,5 +1,5 @@
-//! Arithmetic on two operands, and the extra digits of a quotient, which pass into it and into numeric functions through subqueries, and choices such as
-//! `IF` and `COALESCE`.
+//! Arithmetic on two operands, and the extra digits of a quotient, which reach arithmetic and numeric functions through
+//! subqueries, and through choices such as `IF` and `COALESCE`.
 
 use std::sync::Arc;
 
