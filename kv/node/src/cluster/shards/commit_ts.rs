@@ -59,10 +59,6 @@ impl CommitTimestamps {
         self.max_read_ts = self.max_read_ts.max(ts);
     }
 
-    pub(super) fn max_read_ts(&self) -> Timestamp {
-        self.max_read_ts
-    }
-
     pub(super) fn take_wanted(&mut self) -> Vec<Leadership> {
         std::mem::take(&mut self.wanted).into_values().collect()
     }

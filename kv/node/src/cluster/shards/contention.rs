@@ -8,8 +8,7 @@ use bytes::Bytes;
 use proto::txn::{CommitMode, Op, Prewrite, ReadPoint, Timestamp, Write as Step};
 use raftstore::key_hash;
 
-use super::key_index::steps;
-use crate::raw::command::Chunk;
+use crate::raw::command::{Chunk, Command, Write};
 
 /// Number of slots, far more than the keys that a store writes during one short transaction.
 const SLOTS: usize = 1 << 13;
@@ -22,16 +21,18 @@ pub(super) struct Contention {
 }
 
 impl Contention {
-    /// Records a proposal. `max_read_ts` is that of the store, after which a commit in one phase is placed.
-    pub(super) fn proposes(&mut self, chunk: &Chunk, max_read_ts: Timestamp) {
+    /// Records a stamped proposal.
+    pub(super) fn proposes(&mut self, chunk: &Chunk) {
         // A lock stops transactions of any age.
         const LOCKED: Timestamp = ReadPoint::LATEST;
-        for step in steps(chunk) {
-            match step {
+        for command in &chunk.commands {
+            let Command::Write(Write::Txn(step)) = command else { continue };
+            match &step.write {
                 Step::Prewrite(it) => {
-                    let seen = max_read_ts.max(it.start_ts).max(it.for_update_ts);
-                    let ts = match it.mode {
-                        CommitMode::OnePhase => seen.next().max(it.min_commit_ts),
+                    let ts = match (&it.mode, step.max_read_ts) {
+                        (CommitMode::OnePhase, Some(read)) => {
+                            read.max(it.start_ts).max(it.for_update_ts).next().max(it.min_commit_ts)
+                        }
                         _ => LOCKED,
                     };
                     self.set(it.mutations.iter().map(|it| &it.key), ts);
@@ -79,7 +80,8 @@ mod tests {
     }
 
     fn propose(contention: &mut Contention, step: impl Into<Step>, max_read_ts: u64) {
-        contention.proposes(&Chunk::from(vec![step.into().into()]), Timestamp(max_read_ts));
+        let step = txn::Command { write: step.into(), max_read_ts: Some(Timestamp(max_read_ts)) };
+        contention.proposes(&Chunk::from(vec![Command::Write(Write::Txn(step.into()))]));
     }
 
     fn stops(contention: &Contention, key: &'static str, start_ts: u64) -> bool {

@@ -18,7 +18,7 @@ use std::sync::Arc;
 
 use engine::NoWait;
 use mark::mark;
-use proto::txn::{PessimisticLock, Target, Timestamp, Write as Step};
+use proto::txn::{PessimisticLock, Target, Write as Step};
 
 use super::commit_ts::{Leadership, leadership, read_ts};
 use super::contention::Contention;
@@ -113,8 +113,8 @@ impl<R> Trials<R> {
     }
 
     /// Records a proposal, which later prewrites of its keys may meet.
-    pub(super) fn proposes(&mut self, chunk: &Chunk, max_read_ts: Timestamp) {
-        self.contention.proposes(chunk, max_read_ts);
+    pub(super) fn proposes(&mut self, chunk: &Chunk) {
+        self.contention.proposes(chunk);
     }
 
     /// Requests the read index for a trial. Returns the tag of a trial that needs none, and can run at once.

@@ -244,7 +244,7 @@ impl<R> Writes<R> {
         let chunk = whole.as_ref().unwrap_or(chunk);
         let stamped = core.commit_ts.stamp(&core.regions, tag, chunk, region);
         let chunk = stamped.as_ref().unwrap_or(chunk);
-        self.trials.proposes(chunk, core.commit_ts.max_read_ts());
+        self.trials.proposes(chunk);
         // Times of day refer to the wall clock of this store, whatever the region's time is.
         let converted = chunk.later(region_ahead_ms(&core.regions, region, core.now)).map(Arc::new);
         let chunk = converted.as_ref().unwrap_or(chunk);
