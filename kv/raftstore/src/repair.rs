@@ -69,6 +69,12 @@ impl<L> Repair<L> {
         self.damage == Damage::Incomplete || self.ticks <= attempt_ticks
     }
 
+    /// Returns the ticks until the next attempt; `None` during an attempt.
+    pub(crate) fn pause(&self, attempt_ticks: u32) -> Option<u32> {
+        let period = attempt_ticks.saturating_mul(ATTEMPT_PART);
+        (!self.holds(attempt_ticks)).then(|| period.saturating_sub(self.ticks))
+    }
+
     /// Advances the clock of a follower to which no snapshot is on its way.
     pub(crate) fn tick(&mut self, attempt_ticks: u32) -> RepairStep {
         let at = self.ticks;
@@ -114,5 +120,14 @@ mod tests {
         let mut repair = Repair::new(Damage::Blocking, false, 100);
         repair.has_refused = true;
         assert_eq!([pause(&mut repair), pause(&mut repair)], [0, 899]);
+    }
+
+    #[test]
+    fn a_repeated_repair_tells_how_long_it_pauses() {
+        assert_eq!(Repair::<()>::new(Damage::Blocking, false, 100).pause(100), None);
+        let mut repair = Repair::<()>::new(Damage::Blocking, true, 100);
+        let told = repair.pause(100);
+        let waited = (0..10_000).find(|_| repair.tick(100) == RepairStep::Ask);
+        assert_eq!((told, waited), (Some(899), Some(899)));
     }
 }

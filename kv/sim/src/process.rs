@@ -170,6 +170,11 @@ pub trait Process: Sized {
         None
     }
 
+    /// Returns the ticks until all repairs that it has put off go on; `None` if it has put off none.
+    fn repair_pause(&self) -> Option<u64> {
+        None
+    }
+
     /// Returns the marks that a run of this scenario must not leave, such as those of repairs where nothing fails.
     #[must_use]
     fn forbidden_marks(_scenario: &Scenario) -> &'static [&'static str] {

@@ -271,6 +271,11 @@ impl Process for Store {
         self.node.status()?.unready
     }
 
+    fn repair_pause(&self) -> Option<u64> {
+        let store = self.regions()?;
+        store.repairing_regions().filter_map(|it| store.repair_pause(it)).max().map(u64::from)
+    }
+
     fn group(features: &Features, key: &str) -> u64 {
         regions::of(key, &regions::bounds(features))
     }

@@ -80,6 +80,12 @@ impl<M: StateMachine> Store<M> {
         self.peers.get(&region).is_some_and(|peer| peer.repair.is_some())
     }
 
+    /// Returns the ticks until the next attempt to repair a region, if its repair is pausing.
+    #[must_use]
+    pub fn repair_pause(&self, region: RegionId) -> Option<u32> {
+        self.peers.get(&region)?.repair.as_ref()?.pause(self.config.snapshot_ticks)
+    }
+
     /// Whether a peer of a led region is known to lack entries that the log no longer has. One that has not answered yet may
     /// have them all.
     #[must_use]

@@ -8,7 +8,6 @@ use std::collections::BTreeMap;
 
 use super::{Event, World};
 use crate::ask::{Ask, Command, Scan, TOGETHER};
-use crate::fault::Fault;
 use crate::history::Op;
 use crate::network::Place;
 use crate::outcome::Failure;
@@ -41,24 +40,27 @@ impl<P: Process> World<'_, P> {
         }
         self.read_all(end)?;
         self.end_transactions(end)?;
-        let agree = |world: &World<'_, P>| world.disagreement().is_none();
-        let (mut until, repaired) = (self.queue.now(), end + self.repair_pause());
-        while !agree(self) {
-            self.be_patient(until, repaired, "stores agree")?;
-            until += SECOND / 4;
-            self.run_until(until, |_| false)?;
-        }
+        self.wait_until_agreed(end)?;
         for store in self.running() {
             self.compare_state(store)?;
         }
         self.ask_each(end)
     }
 
-    /// Returns the time for which a store may put off a repair: ten times that of an attempt, if its data rots again soon after one.
-    fn repair_pause(&self) -> Micros {
-        let rots = self.scenario.faults.iter().filter(|it| matches!(it.fault, Fault::Rot { .. }));
-        let attempt = self.scenario.features.get("snapshot_ticks").filter(|_| rots.count() > 1);
-        attempt.map_or(0, |ticks| 10 * ticks * self.scenario.tick)
+    /// Waits until all stores agree. A repair that a store has put off extends the deadline, but only once.
+    fn wait_until_agreed(&mut self, end: Micros) -> Result<(), Failure> {
+        let (mut until, mut repaired) = (self.queue.now(), None);
+        while self.disagreement().is_some() {
+            let programs = self.stores.values().filter_map(|it| it.program.as_ref());
+            if let Some(ticks) = programs.filter_map(P::repair_pause).max() {
+                repaired
+                    .get_or_insert(until + ticks * self.scenario.tick + self.scenario.patience / 2);
+            }
+            self.be_patient(until, repaired.unwrap_or(0).max(end), "stores agree")?;
+            until += SECOND / 4;
+            self.run_until(until, |_| false)?;
+        }
+        Ok(())
     }
 
     /// Demands that each store serves every kind of request and reports itself as ready, wherever keys live and whoever leads.
