@@ -6,6 +6,7 @@ mod histories;
 mod toy;
 
 mod atomic;
+mod campaign;
 mod clocks;
 mod collections;
 mod consistency;

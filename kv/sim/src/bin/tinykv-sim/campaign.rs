@@ -1,21 +1,20 @@
 //! Runs many seeds, or replays one.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::io;
-use std::path::Path;
 use std::process::ExitCode;
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, PoisonError};
 use std::time::Instant;
 
 use tinykv_sim::corpus::{self, Candidate};
-use tinykv_sim::fault::Fault;
 use tinykv_sim::marks;
 use tinykv_sim::outcome::{Failure, Report, Stats};
 use tinykv_sim::run;
 use tinykv_sim::scenario::Scenario;
 use tinykv_sim::store::Store;
 
+use crate::seeds::Seeds;
 use crate::{Arguments, bundle};
 
 /// One in `TWICE` seeds is run twice to check determinism.
@@ -57,9 +56,8 @@ impl Found {
 /// Searches seeds until one fails.
 pub(crate) fn search(arguments: &Arguments) -> ExitCode {
     let started = Instant::now();
-    let next = AtomicUsize::new(0);
-    let seeds = match seeds_of(arguments) {
-        Ok(seeds) => seeds,
+    let seeds = match Seeds::new(arguments) {
+        Ok(seeds) => Mutex::new(seeds),
         Err(error) => {
             eprintln!("{error}");
             return ExitCode::FAILURE;
@@ -69,7 +67,9 @@ pub(crate) fn search(arguments: &Arguments) -> ExitCode {
     let found = Mutex::new(Found::default());
     let work = || {
         while !stop.load(Ordering::Relaxed) {
-            let Some(&seed) = seeds.get(next.fetch_add(1, Ordering::Relaxed)) else { return };
+            let Some(seed) = seeds.lock().unwrap_or_else(PoisonError::into_inner).take() else {
+                return;
+            };
             let report = one(seed);
             let mut found = found.lock().unwrap_or_else(PoisonError::into_inner);
             found.stats.add(&report.stats);
@@ -88,6 +88,11 @@ pub(crate) fn search(arguments: &Arguments) -> ExitCode {
     std::thread::scope(|scope| {
         (0..arguments.jobs).for_each(|_| drop(scope.spawn(work)));
     });
+    let count = seeds.into_inner().unwrap_or_else(PoisonError::into_inner).taken;
+    if count == 0 {
+        eprintln!("no seed is left to run");
+        return ExitCode::FAILURE;
+    }
     let mut found = found.into_inner().unwrap_or_else(PoisonError::into_inner);
     let written = arguments.corpus.as_ref().map(|path| write_corpus(path, &found.candidates));
     if let Some((seed, failure)) = found.failed.pop_first() {
@@ -97,7 +102,7 @@ pub(crate) fn search(arguments: &Arguments) -> ExitCode {
         let scenario = Scenario::draw::<Store>(seed);
         return fails(arguments, &scenario, &failure);
     }
-    tell(seeds.len() as u64, &found.stats, started.elapsed().as_secs_f64());
+    tell(count, &found.stats, started.elapsed().as_secs_f64());
     if !found.beyond_repair.is_empty() {
         println!("beyond repair: seeds {:?}", found.beyond_repair);
     }
@@ -113,35 +118,6 @@ pub(crate) fn search(arguments: &Arguments) -> ExitCode {
         true => ExitCode::FAILURE,
         false => ExitCode::SUCCESS,
     }
-}
-
-/// The seeds that are asked for; where a corpus is chosen, those that it had before, too.
-fn seeds_of(arguments: &Arguments) -> Result<Vec<u64>, String> {
-    let mut seeds: BTreeSet<u64> =
-        (arguments.first..arguments.first.saturating_add(arguments.seeds)).collect();
-    seeds.retain(|seed| arguments.only.is_empty() || has_features(*seed, &arguments.only));
-    if let Some(path) = arguments.corpus.as_ref().filter(|path| Path::new(path).exists()) {
-        let text = std::fs::read_to_string(path).map_err(|error| format!("{path}: {error}"))?;
-        seeds.extend(corpus::parse(&text)?.iter().map(|kept| kept.seed));
-    }
-    match seeds.is_empty() {
-        true => Err("no seed is left to run".to_owned()),
-        false => Ok(seeds.into_iter().collect()),
-    }
-}
-
-/// Whether the scenario of a seed has all these features. The numbers of `stores` and of disk `rots` count as features,
-/// and so does `absence`: a minority stays away.
-fn has_features(seed: u64, wanted: &[(String, Option<u64>)]) -> bool {
-    let mut scenario = Scenario::draw::<Store>(seed);
-    scenario.features.insert("stores".to_owned(), scenario.stores);
-    let rots = scenario.faults.iter().filter(|it| matches!(it.fault, Fault::Rot { .. })).count();
-    scenario.features.insert("rots".to_owned(), rots as u64);
-    scenario.features.insert("absence".to_owned(), scenario.minority_stays_away.into());
-    wanted.iter().all(|(name, value)| {
-        let drawn = scenario.features.get(name).copied().unwrap_or(0);
-        value.map_or(drawn != 0, |value| value == drawn)
-    })
 }
 
 /// Prints the marks that no seed hit and, with `--marks`, hit counts for the rest. Returns the number of missed marks.

@@ -2,6 +2,7 @@
 //!
 //! ```text
 //! tinykv-sim --seeds 10000              a campaign: seeds 0 to 9999
+//! tinykv-sim --minutes 10               as many seeds as that time allows
 //! tinykv-sim --only stores=5,wide       only the seeds whose scenario has these features
 //! tinykv-sim --seed 42                  one seed again
 //! tinykv-sim --scenario FILE            a scenario from a failure bundle again
@@ -16,8 +17,10 @@ mod campaign;
 mod check;
 #[cfg(feature = "transactions")]
 mod counts;
+mod seeds;
 
 use std::process::ExitCode;
+use std::time::Duration;
 
 use tinykv_sim::linear::Options;
 
@@ -25,8 +28,10 @@ use tinykv_sim::linear::Options;
 #[derive(Clone, Debug)]
 struct Arguments {
     /// Number of seeds, starting at `first`.
-    seeds: u64,
+    seeds: Option<u64>,
     first: u64,
+    /// The time after which no further seed begins.
+    time: Option<Duration>,
     /// Features that the scenario of a seed must have, each with its value; `None` means any but 0.
     only: Vec<(String, Option<u64>)>,
     /// One seed, to be looked at.
@@ -44,11 +49,13 @@ struct Arguments {
     corpus: Option<String>,
 }
 
-const USAGE: &str = "usage: tinykv-sim [--seeds N] [--first SEED] [--jobs N] [--marks] [--all] [--only FEATURE[=N],...]
+const USAGE: &str =
+    "usage: tinykv-sim [--seeds N] [--minutes N] [--first SEED] [--only FEATURE[=N],...]
+                  [--jobs N] [--marks] [--all]
        tinykv-sim --seed SEED | --scenario FILE
        tinykv-sim check HISTORY [STEPS]
        tinykv-sim counts [--no-links] [REGIONS ...]
-       tinykv-sim --choose-corpus FILE [--seeds N]
+       tinykv-sim --choose-corpus FILE [--seeds N] [--minutes N]
 options: --out FOLDER   where failure bundles go (target/sim)";
 
 fn main() -> ExitCode {
@@ -93,8 +100,9 @@ fn check_options(steps: &[String]) -> Option<Options> {
 
 fn parse(mut words: impl Iterator<Item = String>) -> Option<Arguments> {
     let mut arguments = Arguments {
-        seeds: 1000,
+        seeds: None,
         first: 0,
+        time: None,
         only: Vec::new(),
         seed: None,
         scenario: None,
@@ -109,7 +117,8 @@ fn parse(mut words: impl Iterator<Item = String>) -> Option<Arguments> {
             "--marks" => arguments.marks = true,
             "--all" => arguments.all = true,
             "--choose-corpus" => arguments.corpus = Some(words.next()?),
-            "--seeds" => arguments.seeds = words.next()?.parse().ok()?,
+            "--seeds" => arguments.seeds = Some(words.next()?.parse().ok()?),
+            "--minutes" => arguments.time = Some(minutes(&words.next()?)?),
             "--first" => arguments.first = words.next()?.parse().ok()?,
             "--only" => {
                 arguments.only = words.next()?.split(',').map(feature).collect::<Option<_>>()?
@@ -122,6 +131,10 @@ fn parse(mut words: impl Iterator<Item = String>) -> Option<Arguments> {
         }
     }
     Some(arguments)
+}
+
+fn minutes(text: &str) -> Option<Duration> {
+    Duration::try_from_secs_f64(60.0 * text.parse::<f64>().ok()?).ok()
 }
 
 /// Parses `NAME` or `NAME=VALUE`.
