@@ -22,7 +22,8 @@ use crate::syntax::ast::{FileFormat, Frame, SetOperator, TableName};
 
 pub(crate) use self::bounds::{Bounds, is_coarse, nearest_key};
 pub(crate) use self::expr::{
-    Estimate, Expr, Field, Probes, Subquery, Test, cannot_fail, has_subquery, listed_operand,
+    Estimate, Expr, Field, Probes, Subquery, Test, cannot_fail, has_subquery, is_same_for_all_rows,
+    listed_operand,
 };
 pub(crate) use self::lookups::{Lookup, RANKS, lookups_in};
 pub(crate) use self::pushed::{TOP_ROWS_MAX, is_pushable};

@@ -147,7 +147,10 @@ impl<'a> Executor<'a> {
 
     /// Adds the row in the slots to a batch, and passes that on if it is full.
     fn hold(&mut self, batch: &mut Batch<'_, '_>, consume: Consumer<'_, 'a>) -> Result<bool> {
-        if batch.rows.is_empty() && !self.is_worth_holding(batch.lookups, batch.filterable) {
+        // A batch would lose the partial aggregates of a row that stands for a group.
+        if self.partials.is_some()
+            || batch.rows.is_empty() && !self.is_worth_holding(batch.lookups, batch.filterable)
+        {
             let wants_more = consume(self);
             batch.warnings = self.warnings.len();
             return wants_more;

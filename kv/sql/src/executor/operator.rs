@@ -3,7 +3,7 @@
 use super::{Consumer, Evaluator, Executor};
 use crate::datum::Value;
 use crate::error::Result;
-use crate::plan::{Expr, Operator, Plan, RollupKey, Slot, lookups_in};
+use crate::plan::{Expr, Operator, Plan, RollupKey, Slot, is_same_for_all_rows, lookups_in};
 use crate::syntax::ast::SetOperator;
 
 impl<'a> Executor<'a> {
@@ -156,7 +156,7 @@ impl<'a> Executor<'a> {
         })
     }
 
-    /// Passes on the rows of a plan that satisfy some conditions.
+    /// Passes on the rows of a plan that satisfy some conditions. It stops reading once no row can.
     pub(super) fn filter(
         &mut self,
         input: &Plan,
@@ -166,7 +166,18 @@ impl<'a> Executor<'a> {
         if conditions.is_empty() {
             return self.run(input, consume);
         }
-        self.run(input, &mut |executor| Ok(!executor.passes(conditions)? || consume(executor)?))
+        let mut wants_more = true;
+        self.run(input, &mut |executor| {
+            for condition in conditions {
+                executor.step()?;
+                if executor.truth(condition)? != Some(true) {
+                    return Ok(!is_same_for_all_rows(condition));
+                }
+            }
+            wants_more = consume(executor)?;
+            Ok(wants_more)
+        })?;
+        Ok(wants_more)
     }
 
     /// Whether the row in the slots satisfies all conditions.

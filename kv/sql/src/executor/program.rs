@@ -50,12 +50,13 @@ impl Executor<'_> {
         let (Scan { source, pushed, .. }, mut program) = (scan, Program::default());
         program.has_keys = is_merged || scan.index.is_some() || self.reads(source.key_slot());
         program.outputs = self.outputs(scan);
-        let (mut inputs, filters) = (Vec::new(), self.runtime_filters(scan, rows_read));
+        let (mut inputs, (filters, is_complete)) =
+            (Vec::new(), self.runtime_filters(scan, rows_read));
         let mut convert =
             |expr: &Expr| expr.rewrite(&mut |leaf| self.leaf(scan, leaf, &mut inputs));
         program.conditions =
             pushed.conditions.iter().chain(&filters).map(&mut convert).collect::<Option<_>>()?;
-        program.reduction = match pushed.reduction.as_ref().filter(|_| !is_merged) {
+        program.reduction = match pushed.reduction.as_ref().filter(|_| is_complete && !is_merged) {
             None => program::Reduction::Rows,
             Some(Reduction::Top(keys, count)) => {
                 let keys = keys.iter().map(|it| Some((convert(&it.expr)?, it.is_descending)));

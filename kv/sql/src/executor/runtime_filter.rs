@@ -99,16 +99,20 @@ impl Executor<'_> {
         }
     }
 
-    /// Returns the filters of a scan that are known by now, and worth building after it has read some rows.
-    pub(super) fn runtime_filters(&self, scan: &Scan, rows_read: usize) -> Vec<Expr> {
+    /// Returns the filters of a scan that are known by now, and worth building after it has read some rows. Also returns
+    /// whether all its pending conditions are among them.
+    pub(super) fn runtime_filters(&self, scan: &Scan, rows_read: usize) -> (Vec<Expr>, bool) {
         let rows_max = (4 * rows_read).clamp(CHEAP_ROWS, ROWS_MAX);
         let mut resolve = |leaf: &Expr| match leaf {
             Expr::Subquery(subquery, row) => self.resolved(subquery, row, rows_max),
             other => Some(other.clone()),
         };
         let known = scan.pushed.pending.iter().filter_map(|it| it.rewrite(&mut resolve));
+        let mut filters: Vec<Expr> = known.filter(is_pushable).collect();
+        let is_complete = filters.len() == scan.pushed.pending.len();
         let of_join = self.join_filters.get(&ptr::from_ref(scan)).cloned().flatten();
-        known.chain(of_join).filter(is_pushable).collect()
+        filters.extend(of_join.filter(is_pushable));
+        (filters, is_complete)
     }
 
     /// Returns an expression with the value of an uncorrelated subquery that has run, and has at most `rows_max` rows.

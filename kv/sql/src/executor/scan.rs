@@ -121,7 +121,10 @@ impl<'a> Executor<'a> {
         {
             return Ok(());
         }
-        let is_reduced = scan.index.is_none() && scan.pushed.reduction.is_some();
+        // Writes can be left out only before the first page, and pending conditions change the program later.
+        let is_reduced = scan.index.is_none()
+            && scan.pushed.reduction.is_some()
+            && scan.pushed.pending.is_empty();
         let is_merged = self.txn()?.has_written(span)?
             && !(is_reduced && cursor.leave_out_writes(self.txn()?)?);
         let program = match scan.index {

@@ -121,6 +121,18 @@ pub(crate) fn has_subquery(expr: &Expr) -> bool {
     matches!(expr, Expr::Subquery(..)) || expr.children().iter().any(has_subquery)
 }
 
+/// Whether an expression reads no slot, and draws no random values.
+pub(crate) fn is_same_for_all_rows(expr: &Expr) -> bool {
+    fn reads_slot(expr: &Expr) -> bool {
+        match expr {
+            Expr::Field(_) => true,
+            Expr::Subquery(subquery, _) if !subquery.outer.is_empty() => true,
+            _ => expr.children().iter().any(reads_slot),
+        }
+    }
+    !reads_slot(expr) && !expr.is_volatile()
+}
+
 /// Returns the operand of `IN` with a list: of constants, or of parameters, which have an equation each.
 pub(crate) fn listed_operand(condition: &Expr) -> Option<&Expr> {
     fn column(test: &Expr) -> Option<&Expr> {

@@ -8,9 +8,10 @@ use expr::program::{self, Fold};
 
 use super::{
     AggregateCall, Bounds, Expr, Field, Operator, Plan, Reduction, Scan, Slot, SortKey, TableRef,
-    has_subquery,
+    Test, has_subquery,
 };
 use crate::datum::{Type, Value};
+use crate::syntax::ast::{Comparison, SetOperator};
 
 /// Maximum number of rows of a top-n in the stores.
 pub(crate) const TOP_ROWS_MAX: usize = 4096;
@@ -38,25 +39,13 @@ pub(super) fn push(plan: &mut Plan, operator: &Operator) {
                 scan.pushed.reduction = keys.map(|keys| Reduction::Groups(keys, Vec::new()));
             }
         }
-        // The stores cannot read the columns of an index entry, but they can count entries.
-        (Operator::Group { keys, aggregates, .. }, Plan::Scan(scan))
-            if scan.index.is_some() && !scan.is_point_get() && keys.is_empty() =>
-        {
-            let folds = aggregates.iter().map(|it| fold(it).filter(|it| it.1.slots().is_empty()));
-            let folds = folds.collect::<Option<_>>();
-            scan.pushed.reduction = folds.map(|folds| Reduction::Groups(Vec::new(), folds));
-        }
         (Operator::Group { keys, aggregates, .. }, plan) => {
-            let slots: Vec<Slot> = keys.iter().filter_map(Expr::as_slot).collect();
-            if let Some(scan) = whole_scan(plan).filter(|_| keys.iter().all(is_pushable))
-                && !scan.source.is_identified_by(&slots)
-            {
-                let folds = aggregates.iter().map(fold).collect::<Option<_>>();
-                scan.pushed.reduction = match folds {
-                    Some(folds) => Some(Reduction::Groups(keys.clone(), folds)),
-                    None => distinct_arguments(aggregates)
-                        .map(|it| Reduction::Groups([keys.clone(), it].concat(), Vec::new())),
-                };
+            match aggregates.iter().map(fold).collect::<Option<Vec<_>>>() {
+                Some(folds) => group(plan, keys, &folds),
+                None if let Some(arguments) = distinct_arguments(aggregates) => {
+                    group(plan, &[keys.clone(), arguments].concat(), &[]);
+                }
+                None => {}
             }
         }
         _ => {}
@@ -78,7 +67,58 @@ fn filter(scan: &mut Scan, conditions: &[Expr]) {
         if !scan.bounds.iter().any(Bounds::has_subquery) {
             scan.pushed.pending = stable().filter(|it| has_subquery(it)).cloned().collect();
         }
-        scan.pushed.is_partial = scan.pushed.conditions.len() < conditions.len();
+        let later = scan.pushed.pending.iter().filter(|it| becomes_pushable(it)).count();
+        scan.pushed.is_partial = scan.pushed.conditions.len() + later < conditions.len();
+    }
+}
+
+/// Whether the stores can check a condition once its subqueries have run, unless those have too many rows.
+fn becomes_pushable(condition: &Expr) -> bool {
+    let mut resolve = |leaf: &Expr| match leaf {
+        Expr::Subquery(subquery, row) => {
+            let is_listed =
+                matches!((subquery.test, &row[..]), (Test::Any(Comparison::Eq), [Expr::Field(_)]));
+            (subquery.outer.is_empty() && (row.is_empty() || is_listed))
+                .then_some(Expr::Constant(Value::Null))
+        }
+        other => Some(other.clone()),
+    };
+    condition.rewrite(&mut resolve).is_some_and(|it| is_pushable(&it))
+}
+
+/// Lets the stores form the groups of each scan whose rows reach the end of a plan one by one.
+fn group(plan: &mut Plan, keys: &[Expr], folds: &[(Fold, Expr)]) {
+    match plan {
+        Plan::Set { operator: SetOperator::Union, left, right, .. } => {
+            [left, right].into_iter().for_each(|side| group(side, keys, folds));
+        }
+        // It runs only for the first row of each group, so it must have no effects.
+        Plan::Unary(input, Operator::Project(computed))
+            if computed.iter().all(|it| is_pushable(&it.1)) =>
+        {
+            let keys = keys.iter().map(|it| inlined(it, computed)).collect::<Option<Vec<_>>>();
+            let folds = folds.iter().map(|(fold, it)| Some((*fold, inlined(it, computed)?)));
+            if let Some((keys, folds)) = keys.zip(folds.collect::<Option<Vec<_>>>()) {
+                group(input, &keys, &folds);
+            }
+        }
+        // The stores cannot read the columns of an index entry, but they can count entries.
+        Plan::Scan(scan) if scan.index.is_some() => {
+            if !scan.is_point_get()
+                && keys.is_empty()
+                && folds.iter().all(|it| it.1.slots().is_empty())
+            {
+                scan.pushed.reduction = Some(Reduction::Groups(Vec::new(), folds.to_vec()));
+            }
+        }
+        plan => {
+            let slots: Vec<Slot> = keys.iter().filter_map(Expr::as_slot).collect();
+            if let Some(scan) = whole_scan(plan).filter(|_| keys.iter().all(is_pushable))
+                && !scan.source.is_identified_by(&slots)
+            {
+                scan.pushed.reduction = Some(Reduction::Groups(keys.to_vec(), folds.to_vec()));
+            }
+        }
     }
 }
 
@@ -124,16 +164,19 @@ fn distinct_arguments(calls: &[AggregateCall]) -> Option<Vec<Expr>> {
         .then(|| arguments.cloned().collect())
 }
 
+/// Returns an expression that reads the input of a projection instead of its columns, if the stores can compute it.
+fn inlined(expr: &Expr, computed: &[(Slot, Expr)]) -> Option<Expr> {
+    let mut inline = |leaf: &Expr| {
+        let column = computed.iter().find(|(slot, _)| leaf.as_slot() == Some(*slot));
+        Some(column.map_or(leaf, |it| &it.1).clone())
+    };
+    expr.rewrite(&mut inline).filter(is_pushable)
+}
+
 /// Returns sort keys that read the table instead of computed columns.
 fn top(keys: &[SortKey], computed: &[(Slot, Expr)]) -> Option<Vec<SortKey>> {
-    let mut inline =
-        |leaf: &Expr| match computed.iter().find(|(slot, _)| leaf.as_slot() == Some(*slot)) {
-            Some((_, expr)) => Some(expr.clone()),
-            None => Some(leaf.clone()),
-        };
     let key = |key: &SortKey| {
-        let expr =
-            key.expr.rewrite(&mut inline).filter(|it| is_pushable(it) && it.ty() != Type::Json)?;
+        let expr = inlined(&key.expr, computed).filter(|it| it.ty() != Type::Json)?;
         Some(SortKey { expr, ..*key })
     };
     keys.iter()

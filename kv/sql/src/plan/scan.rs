@@ -32,8 +32,9 @@ pub(crate) struct Pushed {
     pub(crate) conditions: Vec<Expr>,
     /// Further ones, which they can check once the results of their subqueries are known.
     pub(crate) pending: Vec<Expr>,
+    /// It applies only while the stores check all `pending` conditions.
     pub(crate) reduction: Option<Reduction>,
-    /// Whether the server has further conditions, so that the stores cannot tell which rows count.
+    /// Whether only the server can check some conditions, so that the stores cannot tell which rows count.
     pub(super) is_partial: bool,
 }
 

@@ -23,6 +23,16 @@ const WORDS: &[&str] = &[
     "IFNULL(x.e, x.w)",
 ];
 
+/// Conditions that the stores can check only after the first page, or never.
+const SUBQUERIES: &[&str] = &[
+    "x.d > (SELECT AVG(i) FROM t)",
+    "x.i NOT IN (SELECT id FROM t WHERE id < 2)",
+    "x.id % 2 OR x.i IN (SELECT id FROM t WHERE id < 2)",
+    "x.d IN (SELECT d FROM t WHERE id < 3)",
+    "EXISTS (SELECT * FROM t WHERE i = 2) AND x.id % 3",
+    "x.i = (SELECT i FROM t WHERE id = x.id + 1)",
+];
+
 fn operand(rng: &mut StdRng) -> String {
     let [one, other] = [(); 2].map(|()| COLUMNS.choose(rng).unwrap().0);
     match rng.random_range(0..12) {
@@ -37,13 +47,14 @@ fn operand(rng: &mut StdRng) -> String {
 
 fn query(rng: &mut StdRng) -> String {
     let ([a, b, c], direction) = ([(); 3].map(|()| operand(rng)), pick(rng, &[&["ASC", "DESC"]]));
-    let filter = match rng.random_range(0..4) {
+    let filter = match rng.random_range(0..5) {
         0 => "TRUE".to_owned(),
+        2 => pick(rng, &[SUBQUERIES]).to_owned(),
         1 => format!("id > {} AND {c}", rng.random_range(0..80)),
         _ => condition(rng, 1).replace('$', "t"),
     };
     let function = pick(rng, &[&["COUNT", "SUM", "AVG", "MIN", "MAX", "BIT_XOR", "BIT_AND"]]);
-    match rng.random_range(0..7) {
+    match rng.random_range(0..8) {
         0 => format!("SELECT {a} FROM t x WHERE {filter} ORDER BY id {direction} LIMIT 9"),
         1 => format!("SELECT COUNT(*), {function}({a}) FROM t x WHERE {filter}"),
         2 | 3 => {
@@ -54,6 +65,10 @@ fn query(rng: &mut StdRng) -> String {
         }
         5 => format!(
             "SELECT y.id, (SELECT {function}({a}) FROM t x WHERE x.id > y.id AND x.i = y.i) FROM t y LIMIT 4"
+        ),
+        6 => format!(
+            "SELECT k, {function}(v), COUNT(*) FROM (SELECT {a} k, {b} v FROM t x WHERE {filter} UNION ALL SELECT NULL, 1 \
+             UNION ALL SELECT {a}, {c} FROM t x WHERE id > 20) d GROUP BY k"
         ),
         _ => format!("SELECT DISTINCT {a} FROM t x WHERE {filter}"),
     }
