@@ -10,7 +10,7 @@ use super::Executor;
 use super::hash_table::{HashTable, Row, Size, hash_key};
 use super::memory::Reservation;
 use crate::datum::{Type, Value};
-use crate::error::{Kind, Result, bail};
+use crate::error::{Error, Kind, Result, error};
 use crate::plan::{Expr, Plan, Subquery, Test, slots_of};
 
 /// The results of correlated subqueries take this part of a statement's memory.
@@ -96,11 +96,11 @@ impl Executor<'_> {
         if let Some(value) = self.results.values.get(&key) {
             return Ok(value.clone());
         }
-        let value = self.compute(subquery, row)?;
         // A subquery with effects, such as those of `GET_LOCK`, runs for each row.
         if self.is_rehearsing || !self.is_pure(subquery) {
-            return Ok(value);
+            return self.compute(subquery, row);
         }
+        let value = self.single_value(subquery)?;
         let memory = self.results.memory.get_or_insert_with(|| self.memory.sibling());
         if memory.add(key.1.len() + value.memory_bytes()).is_err()
             || memory.is_beyond(RESULTS_SHARE)
@@ -110,6 +110,22 @@ impl Executor<'_> {
             self.results.values.insert(key, value.clone());
         }
         Ok(value)
+    }
+
+    /// Runs a scalar subquery or that of `EXISTS`. A table of its rows would cost more than most such runs do.
+    fn single_value(&mut self, Subquery { query, test, .. }: &Subquery) -> Result<Value> {
+        let mut found = None;
+        self.run(&query.plan, &mut |executor| {
+            let value = match test {
+                Test::Exists => true.into(),
+                _ => executor.slots[query.fields[0].slot].clone(),
+            };
+            match found.replace(value) {
+                Some(_) => Err(several_rows()),
+                None => Ok(*test != Test::Exists),
+            }
+        })?;
+        Ok(found.or_else(|| (*test == Test::Exists).then(|| false.into())).into())
     }
 
     fn is_pure(&mut self, subquery: &Subquery) -> bool {
@@ -145,9 +161,7 @@ impl Executor<'_> {
         let mut all = table.all();
         let comparison = match test {
             Test::Exists => return Ok((table.len > 0).into()),
-            Test::Scalar if table.len > 1 => {
-                bail!(SubqueryRows, "Subquery returns more than 1 row")
-            }
+            Test::Scalar if table.len > 1 => return Err(several_rows()),
             Test::Scalar => return Ok(all.next().transpose()?.map(|row| row[0].clone()).into()),
             Test::Any(comparison) => comparison,
             Test::Rows => unreachable!("no expression has such a subquery"),
@@ -227,6 +241,10 @@ impl Executor<'_> {
         self.too_large.insert(plan, Some(has_rows));
         Ok(has_rows)
     }
+}
+
+fn several_rows() -> Error {
+    error!(SubqueryRows, "Subquery returns more than 1 row")
 }
 
 /// Whether values of a column that are in their own order are also in the order in which an operand compares with them.
