@@ -156,6 +156,11 @@ impl Planner<'_> {
         if stages.is_grouped || stages.slice.count.is_some() || stages.locked.is_some() {
             return Ok(());
         }
+        // Null compares alike with every value.
+        if operand.ty() == Type::Null {
+            stages.slice.count = Some(1);
+            return Ok(());
+        }
         if let Some(end) = deciding_end(stages, test, &operand.ty(), field) {
             return self.keep_end(stages, end);
         }
