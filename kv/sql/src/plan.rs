@@ -224,6 +224,25 @@ impl Plan {
         Plan::Unary(Box::new(self), operator)
     }
 
+    /// Takes `count` rows after the first `offset`.
+    pub(crate) fn limit(mut self, mut offset: usize, count: usize) -> Plan {
+        let input = match &mut self {
+            Plan::Unary(input, Operator::Project(columns))
+                if columns.iter().all(|it| cannot_fail(&it.1)) =>
+            {
+                &mut **input
+            }
+            plan => plan,
+        };
+        if let Plan::Scan(scan) = input
+            && scan.can_skip(offset)
+        {
+            scan.expected = Some(count);
+            scan.offset = std::mem::take(&mut offset);
+        }
+        self.then(Operator::Limit { offset, count })
+    }
+
     /// Returns the plans whose rows it takes.
     pub(crate) fn inputs(&self) -> impl Iterator<Item = &Plan> {
         let inputs = match self {

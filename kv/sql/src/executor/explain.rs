@@ -179,6 +179,7 @@ impl Executor<'_> {
         }
         let is_covered = self.is_covered(scan);
         keys.extend(is_covered.then(|| "index only".to_owned()));
+        keys.extend((scan.offset > 0).then(|| format!("skips {} keys", scan.offset)));
         let is_pushed = self.resources.pushes_down
             && (scan.index.is_none() || is_covered)
             && !self.txn.as_deref().is_some_and(|it| it.is_serializable());

@@ -41,6 +41,9 @@ impl<'a> Executor<'a> {
         if ranges.is_empty() {
             return Ok(true);
         }
+        if scan.offset > 0 {
+            return self.scan_from_offset(scan, ranges, consume);
+        }
         if let Some(mut pairs) = self.fetched_pairs(scan, &ranges) {
             if scan.is_reverse {
                 pairs.reverse();
@@ -56,20 +59,33 @@ impl<'a> Executor<'a> {
         if let Some(leap) = scan.leap {
             return self.leap((scan, leap), ranges, consume);
         }
-        let span = (!is_point_get).then(|| span_of(&ranges));
+        if !is_point_get {
+            return self.scan_ranges(scan, ranges, consume);
+        }
         if scan.is_reverse {
             ranges.reverse();
         }
-        let Some(span) = span else {
-            // A key that is too long was never stored.
-            let keys: Vec<Bytes> =
-                ranges.into_iter().filter_map(|it| checked(it.start.into()).ok()).collect();
-            let get = |executor: &mut Self, keys: &[Bytes]| executor.get(scan, keys, consume);
-            return match scan.index {
-                Some(_) => self.each(keys.chunks(FETCH_ROWS), get),
-                None => self.each_fetch(scan, &keys, get),
-            };
-        };
+        // A key that is too long was never stored.
+        let keys: Vec<Bytes> =
+            ranges.into_iter().filter_map(|it| checked(it.start.into()).ok()).collect();
+        let get = |executor: &mut Self, keys: &[Bytes]| executor.get(scan, keys, consume);
+        match scan.index {
+            Some(_) => self.each(keys.chunks(FETCH_ROWS), get),
+            None => self.each_fetch(scan, &keys, get),
+        }
+    }
+
+    /// Produces the rows in some sorted ranges.
+    pub(super) fn scan_ranges(
+        &mut self,
+        scan: &Scan,
+        mut ranges: Vec<KeyRange>,
+        consume: Consumer<'_, 'a>,
+    ) -> Result<bool> {
+        let span = span_of(&ranges);
+        if scan.is_reverse {
+            ranges.reverse();
+        }
         let cursor = self.cursor(scan, &span, ranges)?;
         let mut cursor = self.fetched_cursor(scan, &cursor).unwrap_or(cursor);
         let (mut pages, mut rows) = (0_usize, 0);
@@ -87,7 +103,7 @@ impl<'a> Executor<'a> {
     }
 
     /// Returns the next pairs of a cursor. A rehearsal gets only those that were fetched.
-    fn next_page(&mut self, cursor: &mut Cursor) -> Result<Option<Vec<(Bytes, Bytes)>>> {
+    pub(super) fn next_page(&mut self, cursor: &mut Cursor) -> Result<Option<Vec<(Bytes, Bytes)>>> {
         if cursor.has_more() && !cursor.has_page() {
             self.end_rehearsal()?;
         }

@@ -5,6 +5,9 @@ use expr::program::Fold;
 use super::{Bounds, Expr, SortKey, TableRef};
 use crate::codec::entry;
 
+/// The offset from which skipping keys is worth a further request.
+const SKIPPED_MIN: usize = 200;
+
 /// Reads at least the rows that satisfy some conditions. A filter above it checks those that its bounds do not enforce.
 #[derive(Debug)]
 pub(crate) struct Scan {
@@ -19,6 +22,8 @@ pub(crate) struct Scan {
     pub(crate) is_reverse: bool,
     /// The number of columns after which the others have the opposite direction, as for `ORDER BY priority DESC, id`.
     pub(crate) turn: Option<usize>,
+    /// The number of rows that it leaves out at its start. Only a scan of constant ranges has one.
+    pub(crate) offset: usize,
     /// The number of rows after which the consumer probably stops.
     pub(crate) expected: Option<usize>,
     /// The work of later operators that the stores can begin.
@@ -72,6 +77,7 @@ impl Scan {
             leap: None,
             is_reverse: false,
             turn: None,
+            offset: 0,
             expected: None,
             pushed: Pushed::default(),
         }
@@ -100,6 +106,12 @@ impl Scan {
     /// Whether its bounds read no other row.
     pub(crate) fn is_constant(&self) -> bool {
         self.bounds.iter().all(Bounds::is_constant)
+    }
+
+    /// Whether it should pass over some rows by their keys alone, if no filter follows it.
+    pub(crate) fn can_skip(&self, rows: usize) -> bool {
+        let is_plain = self.leap.is_none() && self.turn.is_none() && !self.source.is_locking;
+        rows >= SKIPPED_MIN && is_plain && self.is_constant() && !self.is_point_get()
     }
 
     /// Returns the bounds that hold even if the values of a subquery do not fit in memory.

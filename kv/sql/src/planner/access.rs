@@ -11,8 +11,8 @@ use self::column::KeyColumn;
 use self::ranges::bounded;
 use super::Environment;
 use super::cost::{
-    COMPARED_ROW, Estimator, LOOKUP, OUTER_ROWS, PATTERN_SHARE, RETURNED_ROW, SENT_ENTRY,
-    SORTED_ROW, UNKNOWN_SHARE,
+    COMPARED_ROW, Estimator, FETCHED_ROW, LOOKUP, OUTER_ROWS, PATTERN_SHARE, RETURNED_ROW,
+    SENT_ENTRY, SORTED_ROW, UNKNOWN_SHARE,
 };
 use crate::catalog::IndexState;
 use crate::codec::entry;
@@ -33,15 +33,18 @@ pub(super) struct Wanted<'a> {
     pub(super) order: &'a [SortKey],
     /// The number of rows after which it probably stops.
     pub(super) limit: Option<usize>,
+    /// The number of those that it certainly drops unseen.
+    pub(super) offset: usize,
     /// Whether it takes any one row, and certainly no second one.
     pub(super) is_any_one: bool,
 }
 
 impl<'a> Wanted<'a> {
-    pub(super) const ANY_ONE: Wanted<'a> = Wanted { order: &[], limit: Some(1), is_any_one: true };
+    pub(super) const ANY_ONE: Wanted<'a> =
+        Wanted { order: &[], limit: Some(1), offset: 0, is_any_one: true };
 
     pub(super) fn first(order: &'a [SortKey], limit: Option<usize>) -> Wanted<'a> {
-        Wanted { order, limit, is_any_one: false }
+        Wanted { order, limit, ..Wanted::default() }
     }
 }
 
@@ -126,6 +129,12 @@ pub(super) fn choose(
                 Some(exact) if exact.len() == conditions.len() && is_counted => {
                     SENT_ENTRY * estimator.rows_read(scan, matching)
                 }
+                None if is_ordered
+                    && skips_entries(environment, scan, conditions, wanted.offset) =>
+                {
+                    let skipped = estimator.rows_read(scan, matching).min(wanted.offset as f64);
+                    (FETCHED_ROW - SENT_ENTRY) * skipped
+                }
                 _ => 0.0,
             };
             estimator.cost(scan, exact.is_some(), matching) - saved
@@ -138,6 +147,18 @@ pub(super) fn choose(
         return all.swap_remove(cheapest.unwrap_or(0));
     }
     all.swap_remove(0)
+}
+
+/// Whether a scan of an index fetches no rows for an offset.
+fn skips_entries(
+    environment: &Environment<'_>,
+    scan: &Scan,
+    conditions: &[&Expr],
+    offset: usize,
+) -> bool {
+    scan.index.is_some()
+        && scan.can_skip(offset)
+        && unfiltered(environment, scan, conditions).len() == conditions.len()
 }
 
 fn reads_subquery(scan: &Scan) -> bool {
@@ -169,10 +190,9 @@ pub(super) fn unfiltered(
     scan: &Scan,
     conditions: &[&Expr],
 ) -> Vec<usize> {
-    match scan.index {
-        Some(_) => index_only(environment, scan, conditions).unwrap_or_default(),
-        None if scan.source.uses.is_none() || scan.source.is_locking => Vec::new(),
-        None => enforced(environment, scan, conditions).0,
+    match scan.source.uses.is_none() || scan.source.is_locking {
+        true => Vec::new(),
+        false => enforced(environment, scan, conditions).0,
     }
 }
 

@@ -16,7 +16,7 @@ const FURTHER_RANGE: f64 = 5.0;
 
 /// A row that a store passes over, and one that is fetched by its key.
 pub(super) const SCANNED_ROW: f64 = 0.4;
-const FETCHED_ROW: f64 = 4.0;
+pub(super) const FETCHED_ROW: f64 = 4.0;
 
 /// A lookup in an index that is waited for.
 pub(super) const LOOKUP: f64 = 2.0 * REQUEST;

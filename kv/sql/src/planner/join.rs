@@ -10,7 +10,9 @@ use std::sync::Arc;
 use super::access::{self, Wanted};
 use super::order::{self, Member, Set, Source};
 use super::{Environment, equality, simplify};
-use crate::plan::{Estimate, Expr, Field, Plan, Query, Scan, Slot, TableRef, listed_operand};
+use crate::plan::{
+    Estimate, Expr, Field, Plan, Query, Scan, Slot, SortKey, TableRef, listed_operand,
+};
 use crate::syntax::ast::Comparison;
 
 pub(super) const RELATIONS_MAX: usize = Set::BITS as usize;
@@ -59,6 +61,9 @@ pub(super) trait Unplanned {
         false
     }
 
+    /// Lets it leave out all rows but the first ones. It takes no conditions afterwards.
+    fn keep_first(&mut self, _: First<'_>) {}
+
     /// Lets it leave all columns unfilled but those in some slots.
     fn keep_columns(&mut self, _: &[Slot]) {}
 
@@ -72,6 +77,15 @@ pub(super) trait Unplanned {
     }
 
     fn plan(self: Box<Self>, environment: &Environment<'_>) -> Plan;
+}
+
+/// The only rows of a query that its consumer needs, and which it sorts itself.
+#[derive(Clone, Copy)]
+pub(super) struct First<'a> {
+    pub(super) order: &'a [SortKey],
+    pub(super) count: usize,
+    /// Whether equal rows count as one.
+    pub(super) is_distinct: bool,
 }
 
 impl Unplanned for Plan {
@@ -183,6 +197,21 @@ impl Join {
         }
     }
 
+    /// Passes a limit on to its only relation, if that is a set operation which takes all conditions.
+    pub(super) fn keep_first(&mut self, first: First<'_>) {
+        let [Relation::Derived { query, slots, .. }] = &mut self.relations[..] else { return };
+        if !query.is_set_operation() {
+            return;
+        }
+        let is_local = |condition: &Expr| condition.slots().iter().all(|it| slots.contains(it));
+        let offer = |it: Expr| if is_local(&it) { query.take(it) } else { Some(it) };
+        self.conditions =
+            std::mem::take(&mut self.conditions).into_iter().filter_map(offer).collect();
+        if self.conditions.is_empty() {
+            query.keep_first(first);
+        }
+    }
+
     /// Whether a constant condition rejects all rows, so that nothing has to be read.
     pub(super) fn is_empty(&self) -> bool {
         self.conditions.iter().take_while(|it| !it.is_volatile()).any(simplify::is_false)
@@ -212,8 +241,10 @@ impl Join {
             return (Plan::unit().filter(vec![Expr::Boolean(false)]), true);
         }
         // The first row of one relation may find no partner in the others.
-        let wanted =
-            Wanted { is_any_one: wanted.is_any_one && self.relations.len() == 1, ..wanted };
+        let wanted = match self.relations.len() {
+            1 => wanted,
+            _ => Wanted::first(wanted.order, wanted.limit),
+        };
         let owners = Owners::of(&self);
         let conditions = std::mem::take(&mut self.conditions).into_iter();
         let mut conditions = Unchecked::new(conditions.map(|it| (owners.of_condition(&it), it)));

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use super::call::sort_key;
 use super::collation::derived;
-use super::join::{Opaque, planned};
+use super::join::{First, Opaque, planned};
 use super::scope::{CteEntry, Scope, ordinal, renamed};
 use super::set_operation::same_width;
 use super::stages::{Slice, Stages};
@@ -67,9 +67,13 @@ impl Planner<'_> {
         if order.is_empty() && slice.count.is_none() {
             return Ok(rows);
         }
-        let Query { plan, fields } = Query::of(rows, &self.environment);
+        let (fields, mut rows) = rows;
         let (keys, _) =
             self.within(Scope::of(fields.clone()), |planner| planner.output_order(order, &fields))?;
+        if let Some(count) = slice.end().filter(|_| rows.is_set_operation()) {
+            rows.keep_first(First { order: &keys, count, is_distinct: false });
+        }
+        let plan = rows.plan(&self.environment);
         Ok(planned(Query { plan: slice.of(plan, keys, slots_of(&fields)), fields }))
     }
 

@@ -1,16 +1,18 @@
-//! `UNION`, `INTERSECT` and `EXCEPT`: the types of their columns, and the conditions that reach their sides.
+//! `UNION`, `INTERSECT` and `EXCEPT`: the types of their columns, and the conditions and limits that reach their sides.
 
 use std::sync::Arc;
 
 use super::collation::derived;
-use super::join::{Opaque, Unplanned};
+use super::join::{First, Opaque, Unplanned};
 use super::operand::as_text;
 use super::quotient::is_rounding;
 use super::stages::treats_equal_values_alike;
 use super::{Environment, Planner};
 use crate::datum::Type;
 use crate::error::{Result, bail};
-use crate::plan::{Estimate, Expr, Field, Operator, Plan, Query, slots_of};
+use crate::plan::{
+    Estimate, Expr, Field, Operator, Plan, Query, Slot, SortKey, cannot_fail, slots_of,
+};
 use crate::syntax::ast::SetOperator;
 
 /// A set operation whose sides are not planned yet.
@@ -88,6 +90,43 @@ impl Unplanned for SetOperation {
         true
     }
 
+    fn keep_first(&mut self, first: First<'_>) {
+        let slots = slots_of(&self.fields);
+        // A key is computed twice, and must not warn twice.
+        let is_plain = |SortKey { expr, .. }: &SortKey| {
+            cannot_fail(expr) && expr.slots().iter().all(|it| slots.contains(it))
+        };
+        if self.operator != SetOperator::Union || !first.order.iter().all(is_plain) {
+            return;
+        }
+        let is_distinct = first.is_distinct || !self.is_all;
+        for (own, side) in &mut self.sides {
+            let key = |it: &SortKey| {
+                Some(SortKey { expr: translated(&it.expr, &self.fields, own)?, ..*it })
+            };
+            // A conversion could make different rows equal.
+            let keeps_rows_apart =
+                own.iter().zip(&self.fields).all(|(a, b)| is_alike(&a.ty, &b.ty));
+            if let Some(order) = first.order.iter().map(key).collect::<Option<Vec<_>>>()
+                && (keeps_rows_apart || !is_distinct)
+            {
+                side.keep_first(First { order: &order, count: first.count, is_distinct });
+            }
+        }
+    }
+
+    fn keep_columns(&mut self, read: &[Slot]) {
+        if self.operator != SetOperator::Union || !self.is_all {
+            return;
+        }
+        for (own, side) in &mut self.sides {
+            let mut fields = self.fields.iter();
+            own.retain(|_| fields.next().is_some_and(|it| read.contains(&it.slot)));
+            side.keep_columns(&slots_of(own));
+        }
+        self.fields.retain(|it| read.contains(&it.slot));
+    }
+
     fn plan(self: Box<Self>, environment: &Environment<'_>) -> Plan {
         let SetOperation { operator, is_all, sides, fields } = *self;
         let [left, right] = sides.map(|side| match Query::of(side, environment) {
@@ -114,17 +153,22 @@ fn translated(condition: &Expr, result: &[Arc<Field>], side: &[Arc<Field>]) -> O
             let Some(at) = result.iter().position(|it| it.slot == field.slot) else {
                 return Some(leaf.clone());
             };
-            let own = &side[at];
-            let is_alike = match (&own.ty, &field.ty) {
-                (Type::Int(_), Type::Int(_)) | (Type::Unsigned(_), Type::Unsigned(_)) => true,
-                (Type::Text(_, one), Type::Text(_, other)) => one == other,
-                (one, other) => one == other,
-            };
-            is_alike.then(|| Expr::Field(own.clone()))
+            is_alike(&side[at].ty, &field.ty).then(|| Expr::Field(side[at].clone()))
         }
         Expr::Parameter(..) => Some(leaf.clone()),
         _ => None,
     })
+}
+
+/// Whether the values of a side's column stay as they are in the result.
+fn is_alike(side: &Type, result: &Type) -> bool {
+    match (side, result) {
+        (Type::Null, _) | (Type::Int(_), Type::Int(_)) | (Type::Unsigned(_), Type::Unsigned(_)) => {
+            true
+        }
+        (Type::Text(_, one), Type::Text(_, other)) => one == other,
+        (one, other) => one == other,
+    }
 }
 
 /// Converts a column of a query to the type that it has in a set operation. A `BIT` becomes its number there, and a

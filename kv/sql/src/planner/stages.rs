@@ -69,7 +69,7 @@ impl Slice {
             plan = plan.then(Operator::Sort { keys, limit: self.end(), kept });
         }
         match self.count {
-            Some(count) => plan.then(Operator::Limit { offset: self.offset, count }),
+            Some(count) => plan.limit(self.offset, count),
             None => plan,
         }
     }

@@ -123,7 +123,7 @@ impl Planner<'_> {
         // An order matters when each row makes room for the next.
         is_by_row &= order.is_empty();
         self.normalize(&mut join);
-        let plan = sorted_input(&self.environment, join, &mut order, slice.end(), true);
+        let plan = sorted_input(&self.environment, join, &mut order, slice, true);
         let plan = slice.of(plan, order, kept);
         Ok((
             Selection { plan, is_join, is_by_row, is_restricted, conditions },

@@ -20,6 +20,7 @@ mod lists;
 mod load;
 mod named_locks;
 mod nesting;
+mod pages;
 mod plain_way;
 mod plan_cache;
 mod plans;

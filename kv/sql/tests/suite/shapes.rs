@@ -67,6 +67,27 @@ const EVERYDAY: &[(&str, &str, usize, usize)] = &[
     ("SELECT id FROM users WHERE id < 4 AND id + 998 NOT IN (SELECT user FROM orders)", "3", 6, 20),
     ("SELECT id FROM users WHERE id < 4 AND id * 1000 >= ALL (SELECT id FROM orders)", "3", 4, 10),
     ("SELECT id FROM users WHERE id < 4 AND id > ANY (SELECT total FROM orders)", "2\n3", 4, 10),
+    (
+        "SELECT NULL IN (SELECT total FROM orders), NULL < ALL (SELECT id FROM users WHERE org > 9)",
+        "NULL | 1",
+        2,
+        2,
+    ),
+    ("SELECT id FROM orders WHERE (SELECT org FROM users WHERE id = 3) = 4", "(no rows)", 2, 300),
+    ("SELECT COUNT(*) FROM orders WHERE total > (SELECT AVG(org) FROM users)", "2996", 3, 300),
+    (
+        "SELECT COUNT(*) FROM (SELECT * FROM orders UNION ALL SELECT *, 1 FROM users) d",
+        "4000",
+        2,
+        2,
+    ),
+    (
+        "SELECT k, SUM(v) FROM (SELECT status k, total v FROM orders UNION ALL SELECT 'org', -org FROM users) d GROUP BY k",
+        "new | 226500\norg | -4500\npaid | 4275000",
+        2,
+        3,
+    ),
+    ("SELECT COUNT(*) FROM (SELECT DISTINCT id, name FROM users) d", "1000", 1, 1),
     ("SELECT EXISTS (SELECT * FROM orders ORDER BY total + user)", "1", 1, 2),
     ("SELECT SUM(org) FROM orders o JOIN users u ON u.id = user WHERE o.id <= 200", "900", 4, 200),
     (

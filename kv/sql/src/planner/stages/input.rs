@@ -2,13 +2,13 @@
 
 use std::cmp::Ordering;
 
-use super::{Stages, treats_equal_values_alike};
+use super::{Slice, Stages, treats_equal_values_alike};
 use crate::function::aggregate::Aggregate;
 use crate::plan::{AggregateCall, Expr, Operator, Plan, Scan, Slot, SortKey, slots_of};
 use crate::planner::Environment;
 use crate::planner::access::{Representatives, Wanted};
 use crate::planner::cost::Estimator;
-use crate::planner::join::{Join, Relation};
+use crate::planner::join::{First, Join, Relation};
 use crate::planner::operand::call;
 use crate::syntax::ast::SetOperator;
 
@@ -27,6 +27,7 @@ impl Stages {
         outer: Wanted<'_>,
     ) -> (Plan, bool) {
         self.check_having_early();
+        self.is_distinct = self.is_distinct && !self.shows_primary_key();
         let counts_repeats = self.counts_repeats();
         let (mut join, limit) = (std::mem::take(&mut self.join), self.slice.end().or(outer.limit));
         if !self.early.is_empty() {
@@ -43,7 +44,8 @@ impl Stages {
                 && self.having.is_empty()
                 && !self.is_distinct
                 && !self.skips_locked;
-            return (sorted_input(environment, join, &mut self.order, limit, is_certain), false);
+            let slice = Slice { count: self.slice.count.or(outer.limit), ..self.slice };
+            return (sorted_input(environment, join, &mut self.order, slice, is_certain), false);
         }
         let order = || self.order_of_rows(&join).or_else(|| self.order_of_groups());
         if let Some((limit, order)) = limit.and_then(|it| Some((it, order()?))) {
@@ -62,6 +64,14 @@ impl Stages {
         let is_single = self.group.is_empty() && !self.skips_locked;
         let ends = is_single.then(|| extreme_rows(environment, &join, &self.aggregates)).flatten();
         (ends.unwrap_or_else(|| join.plan(environment, Wanted::default(), false).0), false)
+    }
+
+    /// Whether it shows the primary key of its only table, so that no two rows are equal.
+    fn shows_primary_key(&self) -> bool {
+        let [Relation::Table(table)] = &self.join.relations[..] else { return false };
+        !self.is_grouped
+            && self.locked.is_none()
+            && table.is_identified_by(&slots_of(&self.outputs))
     }
 
     /// Whether its result can change if a row of the join is repeated.
@@ -156,17 +166,22 @@ impl Stages {
 /// Plans a join, and clears `order` if its rows are sorted already. `is_certain` says that no row after the limit is needed.
 pub(in crate::planner) fn sorted_input(
     environment: &Environment<'_>,
-    join: Join,
+    mut join: Join,
     order: &mut Vec<SortKey>,
-    limit: Option<usize>,
+    slice: Slice,
     is_certain: bool,
 ) -> Plan {
+    let (limit, offset) = (slice.end(), if is_certain { slice.offset } else { 0 });
     let count = limit.filter(|_| is_certain);
+    if let Some(count) = count {
+        join.keep_first(First { order, count, is_distinct: false });
+    }
     let is_any_one = order.is_empty() && count == Some(1);
     let copy = count
         .filter(|it| *it > 0 && order.len() > 1)
         .and_then(|it| Some((join.copy(environment)?, it)));
-    let (plan, is_ordered) = join.plan(environment, Wanted { order, limit, is_any_one }, false);
+    let (plan, is_ordered) =
+        join.plan(environment, Wanted { order, limit, offset, is_any_one }, false);
     if is_ordered {
         order.clear();
         return plan;

@@ -4,7 +4,7 @@ use super::Stages;
 use crate::datum::Type;
 use crate::plan::{Estimate, Expr, Plan, Slot, SortKey, slots_of};
 use crate::planner::access::{Wanted, is_same_text};
-use crate::planner::join::{Join, Unplanned};
+use crate::planner::join::{First, Join, Unplanned};
 use crate::planner::selected::Selected;
 use crate::planner::{Environment, folding};
 
@@ -21,11 +21,16 @@ impl Stages {
 
     /// Returns whether its rows pass a condition, if that reads only constant columns, such as the label of a side of `UNION`.
     fn constant_truth(&self, condition: &Expr) -> Option<bool> {
-        let inlined = condition.rewrite(&mut |leaf| {
+        let inlined = self.with_constants(condition)?;
+        folding::value(&inlined).map(|it| it.truth() == Some(true))
+    }
+
+    /// Returns an expression with the values of its columns, if all of those are constants.
+    fn with_constants(&self, expr: &Expr) -> Option<Expr> {
+        expr.rewrite(&mut |leaf| {
             let (_, value) = self.computed.iter().find(|it| leaf.as_slot() == Some(it.0))?;
             folding::is_constant(value).then(|| value.clone())
-        })?;
-        folding::value(&inlined).map(|it| it.truth() == Some(true))
+        })
     }
 
     /// Whether leaving out the rows of the join that fail a condition on some slots changes no other row of the result.
@@ -110,6 +115,17 @@ impl Unplanned for Stages {
             _ => HAVING_SHARE * rows,
         };
         Some(Estimate { rows, cost })
+    }
+
+    fn keep_first(&mut self, First { order, count, is_distinct }: First<'_>) {
+        if self.slice.count.is_some() || self.locked.is_some() || self.is_volatile() {
+            return;
+        }
+        // A label among the keys would hide the order of an index.
+        let varying = order.iter().filter(|it| self.with_constants(&it.expr).is_none());
+        self.order = varying.chain(&self.order).cloned().collect();
+        self.slice.count = Some(count);
+        self.is_distinct |= is_distinct;
     }
 
     fn keep_columns(&mut self, read: &[Slot]) {
