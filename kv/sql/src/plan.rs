@@ -119,6 +119,13 @@ pub(crate) enum Operator {
         count: usize,
         slot: Slot,
     },
+    /// Passes on its input, which has the first `count` rows of `all`. It runs that only if further rows are needed.
+    Continue {
+        count: usize,
+        all: Box<Plan>,
+        /// The number of rows after which the consumer probably stops.
+        expected: usize,
+    },
     /// Locks the rows whose keys are in the slots.
     Lock(Vec<Slot>),
     /// The same without waiting: a row that another transaction has locked is left out.
@@ -255,6 +262,7 @@ impl Plan {
             | Plan::Set { left, right, .. }
             | Plan::Recursive { anchor: left, step: right, .. } => [Some(left), Some(right)],
             Plan::Unary(input, Operator::Hash(hash)) => [Some(input), hash.lookup.as_ref()],
+            Plan::Unary(input, Operator::Continue { all, .. }) => [Some(input), Some(all)],
             Plan::Unary(input, _) => [Some(input), None],
         };
         inputs.into_iter().flatten().map(|it| &**it)
@@ -285,6 +293,7 @@ impl Operator {
             | Operator::Distinct { .. }
             | Operator::Limit { .. }
             | Operator::LimitWithTies { .. }
+            | Operator::Continue { .. }
             | Operator::Lock(_)
             | Operator::SkipLocked(_)
             | Operator::CountAndLimit { .. } => Vec::new(),

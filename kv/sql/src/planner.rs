@@ -38,6 +38,7 @@ mod indexed;
 mod load;
 mod parameter;
 mod predicate;
+mod presort;
 mod query;
 mod recursion;
 mod rollup;

@@ -117,6 +117,10 @@ impl Executor<'_> {
             Operator::LimitWithTies { count, .. } => {
                 (&format!("Limit {count} with ties"), Vec::new())
             }
+            Operator::Continue { all, .. } => {
+                let both = [self.lines(input, profile)?, self.lines(all, profile)?];
+                return Ok(tree("First rows, and all once those are used up", both.concat()));
+            }
             Operator::Lock(_) => ("Lock", Vec::new()),
             Operator::SkipLocked(_) => ("Lock, or skip", Vec::new()),
             Operator::CountAndLimit { .. } => ("Count and limit", Vec::new()),

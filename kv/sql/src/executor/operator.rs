@@ -83,6 +83,9 @@ impl<'a> Executor<'a> {
             Operator::LimitWithTies { count, slot } => {
                 self.limit_with_ties(input, *count, *slot, consume)
             }
+            Operator::Continue { count, all, .. } => {
+                self.continue_with(input, *count, all, consume)
+            }
             Operator::Lock(slots) => self.run(input, &mut |executor| {
                 for value in executor.save(slots) {
                     if let Value::Bytes(key) = value {
@@ -204,6 +207,28 @@ impl<'a> Executor<'a> {
             Ok(wants_more)
         })?;
         Ok(wants_more)
+    }
+
+    fn continue_with(
+        &mut self,
+        first: &Plan,
+        count: usize,
+        all: &Plan,
+        consume: Consumer<'_, 'a>,
+    ) -> Result<bool> {
+        let mut seen = 0;
+        let wants_more = self.run(first, &mut |executor| {
+            seen += 1;
+            consume(executor)
+        })?;
+        if !wants_more || seen < count {
+            return Ok(wants_more);
+        }
+        seen = 0;
+        self.run(all, &mut |executor| {
+            seen += 1;
+            Ok(seen <= count || consume(executor)?)
+        })
     }
 
     fn count_and_limit(

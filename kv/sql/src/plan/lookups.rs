@@ -137,6 +137,7 @@ impl Plan {
     /// Returns the number of rows of its first table after which the consumer probably stops.
     pub(crate) fn expected(&self) -> Option<usize> {
         match self {
+            Plan::Unary(_, Operator::Continue { expected, .. }) => Some(*expected),
             Plan::Unary(input, _) | Plan::Join { left: input, .. } => input.expected(),
             Plan::Scan(scan) => scan.expected,
             _ => None,

@@ -71,6 +71,7 @@ impl Operator {
             | Operator::Sort { .. }
             | Operator::Limit { .. }
             | Operator::LimitWithTies { .. }
+            | Operator::Continue { .. }
             | Operator::CountAndLimit { .. }
             | Operator::Lock(_)
             | Operator::SkipLocked(_) => Vec::new(),
@@ -154,6 +155,7 @@ impl Usage {
                 self.slots(slots);
             }
             Operator::LimitWithTies { slot, .. } => self.slots(&[*slot]),
+            Operator::Continue { all, .. } => self.plan(all),
             Operator::Hash(hash) => {
                 self.exprs(&hash.probe);
                 hash.lookup.iter().for_each(|it| self.plan(it));

@@ -37,11 +37,13 @@ pub(super) struct Wanted<'a> {
     pub(super) offset: usize,
     /// Whether it takes any one row, and certainly no second one.
     pub(super) is_any_one: bool,
+    /// Whether a join may [sort its first table](super::presort) to get the order.
+    pub(super) may_sort: bool,
 }
 
 impl<'a> Wanted<'a> {
     pub(super) const ANY_ONE: Wanted<'a> =
-        Wanted { order: &[], limit: Some(1), offset: 0, is_any_one: true };
+        Wanted { order: &[], limit: Some(1), offset: 0, is_any_one: true, may_sort: false };
 
     pub(super) fn first(order: &'a [SortKey], limit: Option<usize>) -> Wanted<'a> {
         Wanted { order, limit, ..Wanted::default() }
@@ -161,7 +163,7 @@ fn skips_entries(
         && unfiltered(environment, scan, conditions).len() == conditions.len()
 }
 
-fn reads_subquery(scan: &Scan) -> bool {
+pub(super) fn reads_subquery(scan: &Scan) -> bool {
     scan.bounds.iter().any(Bounds::has_subquery)
 }
 

@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use super::access::{self, Wanted};
 use super::order::{self, Member, Set, Source};
-use super::{Environment, equality, simplify};
+use super::{Environment, equality, presort, simplify};
 use crate::plan::{
     Estimate, Expr, Field, Plan, Query, Scan, Slot, SortKey, TableRef, listed_operand,
 };
@@ -229,6 +229,20 @@ impl Join {
         self.tables().into_iter().map(|it| it.clone()).collect()
     }
 
+    /// Returns the rows that it would like to get from its first relation.
+    fn wanted_of_first<'a>(&self, wanted: Wanted<'a>) -> Wanted<'a> {
+        match self.relations.len() {
+            1 => Wanted { may_sort: wanted.may_sort && self.is_costly(), ..wanted },
+            // A row may find no partner in the others.
+            _ => Wanted { offset: 0, is_any_one: false, ..wanted },
+        }
+    }
+
+    /// Whether a row of its first relation causes further reads, so that it pays to [sort that first](presort).
+    pub(super) fn is_costly(&self) -> bool {
+        self.relations.len() > 1 || self.conditions.iter().any(presort::is_costly)
+    }
+
     /// Returns the plan, and whether its rows have the wanted order.
     pub(super) fn plan(
         mut self,
@@ -240,11 +254,7 @@ impl Join {
         if self.is_empty() {
             return (Plan::unit().filter(vec![Expr::Boolean(false)]), true);
         }
-        // The first row of one relation may find no partner in the others.
-        let wanted = match self.relations.len() {
-            1 => wanted,
-            _ => Wanted::first(wanted.order, wanted.limit),
-        };
+        let wanted = self.wanted_of_first(wanted);
         let owners = Owners::of(&self);
         let conditions = std::mem::take(&mut self.conditions).into_iter();
         let mut conditions = Unchecked::new(conditions.map(|it| (owners.of_condition(&it), it)));

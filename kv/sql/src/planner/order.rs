@@ -12,6 +12,7 @@ use std::collections::BTreeMap;
 use self::step::Step;
 use super::access::{self, Wanted};
 use super::cost::{Estimator, OUTER_ROWS, RETURNED_ROW};
+use super::presort::Presort;
 use super::{Environment, equality};
 use crate::plan::{Estimate, Expr};
 
@@ -178,8 +179,8 @@ impl Prefix {
         Prefix { rows: self.rows * runs, cost: self.cost * runs, ..self }
     }
 
-    /// Returns the part of a first table that a limit needs, if a key gives the wanted order. Each of its rows is expected
-    /// to yield `fanout` rows of the join.
+    /// Returns the part of a first table that a limit needs, if a key or a sort gives the wanted order. Each of its rows
+    /// is expected to yield `fanout` rows of the join.
     fn limited(
         environment: &Environment<'_>,
         (own, source): &Member<'_>,
@@ -191,12 +192,16 @@ impl Prefix {
             wanted.limit.filter(|_| !wanted.order.is_empty()).zip(source.table())?;
         let local: Vec<&Expr> =
             conditions.iter().filter(|it| it.0 & !OUTER == *own).map(|it| &it.1).collect();
-        let (scan, true) = access::choose(environment, table, &local, wanted) else { return None };
+        let (scan, is_ordered) = access::choose(environment, table, &local, wanted);
+        let presort =
+            if is_ordered { None } else { Some(Presort::of(environment, table, &local, wanted)?) };
         let estimator = Estimator::of(environment, table)?;
         let (share, fanout) = (access::share_of(&estimator, table, &local), fanout()? / UNEVENNESS);
         let rows = (limit as f64 / fanout).clamp(1.0, (estimator.rows() * share).max(1.0));
         let is_index_only = access::index_only(environment, &scan, &local).is_some();
-        let cost = estimator.cost(&scan, is_index_only, || share * fanout) + RETURNED_ROW * rows;
+        let cost = estimator.cost(&scan, is_index_only, || share * fanout);
+        let cost = presort.map_or(cost, |it| it.cost(cost, rows, fanout * UNEVENNESS))
+            + RETURNED_ROW * rows;
         Some(Prefix { order: vec![*own], joined: OUTER | own, products: 0, rows, cost })
     }
 }

@@ -1,4 +1,4 @@
-//! `LIMIT` and `OFFSET` reach into unions and scans. A page is still that part of the whole result.
+//! `LIMIT` and `OFFSET` reach into unions, joins and scans. A page is still that part of the whole result.
 
 use rand::prelude::*;
 use sql::{Options, Session};
@@ -134,4 +134,47 @@ fn a_far_page_skips_the_entries_of_an_index() {
     let (plan, ..) = shop.measure(&format!("EXPLAIN {query}"));
     assert!(plan.contains("by user") && plan.contains("skips 600 keys"), "{plan}");
     assert_eq!(shop.measure(query), ("300\n1300".to_owned(), 3, 602));
+}
+
+/// Lists that are sorted by a column without an index.
+const SORTED_JOINS: &[&str] = &[
+    "SELECT total, name FROM orders o JOIN users u ON u.id = user ORDER BY total DESC",
+    "SELECT total, name FROM orders o LEFT JOIN users u ON u.id = user AND org < 5 ORDER BY total",
+    "SELECT total, u.id FROM orders o JOIN users u ON u.id IN (user, 7) ORDER BY total DESC, u.id",
+    "SELECT o.id, COUNT(name) FROM orders o LEFT JOIN users u ON u.id = o.id GROUP BY o.id ORDER BY total",
+    "SELECT total FROM orders o WHERE (SELECT org FROM users WHERE id = user) < 8 AND total > 5 ORDER BY total",
+];
+
+#[test]
+fn a_page_of_a_join_sorts_its_table_first() {
+    let mut shop = Shop::new(Options::default());
+    for query in SORTED_JOINS {
+        let (whole, ..) = shop.measure(query);
+        let (page, reads, pairs) = shop.measure(&format!("{query} LIMIT 2, 5"));
+        assert!(page.lines().eq(whole.lines().skip(2).take(5)), "{query}: {page}");
+        assert!(reads <= 8 && pairs <= 300, "{reads} reads, {pairs} pairs: {query}");
+    }
+}
+
+/// The sort has only two values, so its two runs must agree on the order of ties.
+#[test]
+fn a_page_of_a_join_goes_on_beyond_the_first_rows_of_its_table() {
+    let mut shop = Shop::new(Options::default());
+    shop.measure("UPDATE orders SET total = id % 2");
+    shop.stores.split(1500);
+    let rare = "SELECT o.id FROM orders o LEFT JOIN users u ON u.id = o.id WHERE IFNULL(u.id, 0) % 130 IN (1, 2, 128) ORDER BY total";
+    for prelude in ["DO 0", "BEGIN; DELETE FROM orders WHERE id = 2", "SET tinysql_pushdown = OFF"]
+    {
+        shop.measure(prelude);
+        let (whole, ..) = shop.measure(rare);
+        let (plan, ..) = shop.measure(&format!("EXPLAIN ANALYZE {rare} LIMIT 8"));
+        assert!(
+            plan.contains("First rows") && !plan.contains("Sort: o.total  (never run)"),
+            "{plan}"
+        );
+        for count in [8, 99] {
+            let (page, ..) = shop.measure(&format!("{rare} LIMIT {count}"));
+            assert!(page.lines().eq(whole.lines().take(count)), "{prelude}: {page}");
+        }
+    }
 }

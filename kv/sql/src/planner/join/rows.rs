@@ -7,6 +7,7 @@ use crate::plan::{Bounds, Expr, Hash, Operator, Plan, Scan, Slot, TableRef, cann
 use crate::planner::Environment;
 use crate::planner::access::{self, Wanted};
 use crate::planner::cost::{Estimator, HASHED_ROW, RETURNED_ROW, SCANNED_ROW};
+use crate::planner::presort::Presort;
 use crate::planner::selected::Selected;
 use crate::syntax::ast::Comparison;
 
@@ -49,7 +50,17 @@ impl Relation {
     ) -> (Plan, bool) {
         match &self {
             Relation::Table(source) => {
-                table(environment, source, Conditions { all, own: self.slots() }, wanted, false)
+                let rows = |all| {
+                    table(environment, source, Conditions { all, own: self.slots() }, wanted, false)
+                };
+                let presort = Presort::of(environment, source, &Vec::from_iter(&all), wanted);
+                let (plain, is_ordered) = rows(all);
+                // A scan that begins with a subquery reads only the rows that pass it.
+                let is_narrow = plain.first_scan().is_none_or(access::reads_subquery);
+                match presort.filter(|_| !is_ordered && !is_narrow) {
+                    Some(presort) => (presort.plan(|it| rows(it).0), true),
+                    None => (plain, is_ordered),
+                }
             }
             _ => self.plan(environment, all, wanted, false),
         }

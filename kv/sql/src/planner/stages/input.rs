@@ -47,10 +47,14 @@ impl Stages {
             let slice = Slice { count: self.slice.count.or(outer.limit), ..self.slice };
             return (sorted_input(environment, join, &mut self.order, slice, is_certain), false);
         }
-        let order = || self.order_of_rows(&join).or_else(|| self.order_of_groups());
-        if let Some((limit, order)) = limit.and_then(|it| Some((it, order()?))) {
+        let of_rows = limit.and_then(|_| self.order_of_rows(&join));
+        let may_sort = of_rows.is_some() && self.having.is_empty();
+        if let Some((limit, order)) =
+            limit.and_then(|it| Some((it, of_rows.or_else(|| self.order_of_groups())?)))
+        {
             // A group ends when the next one begins.
-            let wanted = Wanted::first(&order, Some(limit.saturating_add(1)));
+            let wanted =
+                Wanted { may_sort, ..Wanted::first(&order, Some(limit.saturating_add(1))) };
             let (plan, is_sorted) = join.plan(environment, wanted, false);
             if is_sorted {
                 self.order.clear();
@@ -177,42 +181,55 @@ pub(in crate::planner) fn sorted_input(
         join.keep_first(First { order, count, is_distinct: false });
     }
     let is_any_one = order.is_empty() && count == Some(1);
-    let copy = count
+    let ties = count
         .filter(|it| *it > 0 && order.len() > 1)
-        .and_then(|it| Some((join.copy(environment)?, it)));
+        .and_then(|_| few_ties(environment, &mut join, &order[0]));
+    let copy = ties.and_then(|(ties, _)| Some((join.copy(environment)?, ties)));
+    // An index on the first column is better than a sort.
+    let may_sort = !ties.is_some_and(|(_, is_indexed)| is_indexed);
     let (plan, is_ordered) =
-        join.plan(environment, Wanted { order, limit, offset, is_any_one }, false);
+        join.plan(environment, Wanted { order, limit, offset, is_any_one, may_sort }, false);
     if is_ordered {
         order.clear();
         return plan;
     }
-    copy.and_then(|(join, count)| first_rows(environment, join, &order[0], count)).unwrap_or(plan)
+    let first = |((join, ties), count)| first_rows(environment, join, &order[0], count, ties);
+    copy.zip(count).and_then(first).unwrap_or(plan)
 }
 
-/// Plans the rows that can be among the first ones of an order, if a key gives only its first column.
+/// Returns the number of rows that may share a value of a sort key, and whether an index has its column. `None` if they are many,
+/// or nothing is gained by reading in the order of that column.
+fn few_ties(
+    environment: &Environment<'_>,
+    join: &mut Join,
+    key: &SortKey,
+) -> Option<(usize, bool)> {
+    let is_costly = join.is_costly();
+    let slot = key.expr.as_slot()?;
+    let source = join.tables().into_iter().find(|it| it.columns().contains(&slot))?;
+    let at = slot - source.first;
+    let is_indexed = source.table.keys().any(|(_, columns, _)| columns.contains(&at));
+    let estimator = (is_indexed || is_costly).then(|| Estimator::of(environment, source))??;
+    // Nulls come first in an ascending order.
+    let ties = estimator.ties(at, !key.is_descending);
+    (ties <= TIES_SHARE_MAX * estimator.rows()).then_some((ties as usize, is_indexed))
+}
+
+/// Plans the rows that can be among the first ones of an order, if a key or a sort gives only its first column.
 fn first_rows(
     environment: &Environment<'_>,
-    mut join: Join,
+    join: Join,
     first: &SortKey,
     count: usize,
+    ties: usize,
 ) -> Option<Plan> {
-    let slot = first.expr.as_slot()?;
-    let source = join.tables().into_iter().find(|it| it.columns().contains(&slot))?.clone();
-    let at = slot - source.first;
-    source.table.keys().find(|(_, columns, _)| columns.contains(&at))?;
-    let estimator = Estimator::of(environment, &source)?;
-    // Nulls come first in an ascending order.
-    let ties = estimator.ties(at, !first.is_descending);
-    if ties > TIES_SHARE_MAX * estimator.rows() {
-        return None;
-    }
-    let limit = Some(count.saturating_add(ties as usize + 1));
-    let (plan, is_ordered) =
-        join.plan(environment, Wanted::first(std::slice::from_ref(first), limit), false);
+    let (slot, limit) = (first.expr.as_slot()?, Some(count.saturating_add(ties + 1)));
+    let wanted = Wanted { may_sort: true, ..Wanted::first(std::slice::from_ref(first), limit) };
+    let (plan, is_ordered) = join.plan(environment, wanted, false);
     // Where a condition fixes the column, all rows tie, and the stores had better sort them.
     let is_fixed = |scan: &Scan| {
         let mut bounds = scan.boundable_columns().zip(&scan.bounds);
-        bounds.any(|(column, bounds)| column == at && bounds.singles() == Some(1))
+        bounds.any(|(at, bounds)| scan.source.first + at == slot && bounds.singles() == Some(1))
     };
     (is_ordered && !plan.first_scan().is_none_or(is_fixed))
         .then(|| plan.then(Operator::LimitWithTies { count, slot }))
