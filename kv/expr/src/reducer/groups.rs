@@ -19,12 +19,18 @@ const ARGUMENT_BYTES_MAX: usize = 8 << 10;
 pub(super) struct Groups<'a> {
     keys: &'a [Expr],
     folds: &'a [(Fold, Expr)],
-    groups: Vec<(Numbered, Vec<Accumulator>)>,
+    groups: Vec<Group>,
     /// Positions in `groups`. Equal values may have different keys, such as 0 and -0: the server merges their groups.
     positions: HashMap<Vec<u8>, usize>,
     /// The key and the arguments of the present row.
     key: Vec<u8>,
     arguments: Vec<Value>,
+}
+
+struct Group {
+    first: Numbered,
+    accumulators: Vec<Accumulator>,
+    has_several_rows: bool,
 }
 
 impl<'a> Groups<'a> {
@@ -67,11 +73,13 @@ impl<'a> Groups<'a> {
             let held =
                 self.key.len() + self.arguments.iter().map(Value::memory_bytes).sum::<usize>();
             self.positions.insert(self.key.clone(), self.groups.len());
-            self.groups
-                .push((pair(held), self.folds.iter().map(|_| Accumulator::default()).collect()));
+            let accumulators = self.folds.iter().map(|_| Accumulator::default()).collect();
+            self.groups.push(Group { first: pair(held), accumulators, has_several_rows: false });
             self.groups.len() - 1
         });
-        for (at, accumulator) in self.groups[at].1.iter_mut().enumerate() {
+        let group = &mut self.groups[at];
+        group.has_several_rows = known.is_some();
+        for (at, accumulator) in group.accumulators.iter_mut().enumerate() {
             let (function, argument) = (self.folds[at].0.function(), &self.arguments[at]);
             let added = accumulator.add_borrowed(&function, &Type::decimal(0), argument);
             added.expect("the summands are small");
@@ -80,13 +88,16 @@ impl<'a> Groups<'a> {
     }
 
     pub(super) fn finish(self) -> impl Iterator<Item = Numbered> {
-        self.groups.into_iter().map(|((number, (key, row)), accumulators)| {
-            if accumulators.is_empty() {
-                return (number, (key, row));
-            }
-            let partials = accumulators.into_iter().map(Accumulator::into_partial).collect();
-            (number, (key, encode_group(row, partials)))
-        })
+        self.groups.into_iter().map(
+            |Group { first: (number, (key, row)), accumulators, has_several_rows }| {
+                // A plain row is cheaper to send and to read than its partial results.
+                if accumulators.is_empty() || !has_several_rows {
+                    return (number, (key, row));
+                }
+                let partials = accumulators.into_iter().map(Accumulator::into_partial).collect();
+                (number, (key, encode_group(row, partials)))
+            },
+        )
     }
 }
 
