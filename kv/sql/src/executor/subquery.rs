@@ -6,9 +6,9 @@ use std::rc::Rc;
 use expr::connect;
 use foldhash::{HashMap, HashMapExt, HashSet};
 
-use super::Executor;
 use super::hash_table::{HashTable, Row, Size, hash_key};
 use super::memory::Reservation;
+use super::{Evaluator, Executor};
 use crate::datum::{Type, Value};
 use crate::error::{Error, Kind, Result, error};
 use crate::plan::{Expr, Plan, Subquery, Test, slots_of};
@@ -90,6 +90,12 @@ impl Executor<'_> {
     pub(super) fn test(&mut self, subquery: &Subquery, row: &[Expr]) -> Result<Value> {
         if subquery.outer.is_empty() || subquery.is_volatile || !row.is_empty() {
             return self.compute(subquery, row);
+        }
+        // The scan of the outer table may have read its keys.
+        if let Some(listed @ Expr::Subquery(keys, _)) = &subquery.equivalent
+            && self.tables.contains_key(&ptr::from_ref(&keys.query.plan))
+        {
+            return Ok((self.truth(listed)? == Some(true)).into());
         }
         let outer = rmp_serde::to_vec(&self.save(&subquery.outer)).expect("memory takes all bytes");
         let key = (ptr::from_ref(subquery), outer);

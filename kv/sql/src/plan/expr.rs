@@ -46,6 +46,8 @@ pub(crate) struct Subquery {
     pub(crate) probes: Option<Box<Probes>>,
     /// Outer columns and operands, each with a subquery for all values of that for which it can hold. The narrower come first.
     pub(crate) keys: Vec<(Slot, Arc<Subquery>)>,
+    /// For `EXISTS`, a test of the outer column with `IN` the last of those, if that is true for exactly the same rows.
+    pub(crate) equivalent: Option<Expr>,
     /// Its syntax, under `WITH ROLLUP`, whose keys are recognized by that.
     pub(crate) source: Option<Box<ast::Query>>,
 }
@@ -101,6 +103,7 @@ impl Subquery {
             estimate: None,
             probes: None,
             keys: Vec::new(),
+            equivalent: None,
             source: None,
         }
     }

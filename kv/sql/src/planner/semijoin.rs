@@ -116,6 +116,15 @@ pub(super) fn keys(
     keys
 }
 
+/// Returns the outer column of a join's only correlated condition, if that equates it with one of its own.
+pub(super) fn only_link(join: &Join) -> Option<Arc<Field>> {
+    let own = join.slots();
+    let mut correlated =
+        join.conditions.iter().filter(|it| it.slots().iter().any(|slot| !own.contains(slot)));
+    let [_, other] = linked(correlated.next()?, &own)?;
+    correlated.next().is_none().then(|| other.clone())
+}
+
 fn is_of_several_tables(row: &[Expr]) -> bool {
     let mut tables = row.iter().filter_map(|it| match it {
         Expr::Field(field) => Some(&field.qualifier),

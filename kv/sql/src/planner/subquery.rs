@@ -25,6 +25,8 @@ struct Copies {
     whole: Option<Box<dyn Unplanned>>,
     /// Its join, if it has no rows unless that has some.
     join: Option<Join>,
+    /// Whether it also has rows whenever that has some.
+    is_join_sufficient: bool,
 }
 
 impl Planner<'_> {
@@ -55,10 +57,15 @@ impl Planner<'_> {
     }
 
     pub(super) fn exists(&mut self, query: &ast::Query) -> Result<Expr> {
-        let (mut subquery, Copies { join, .. }) = self.subquery(query, Test::Exists, &[])?;
+        let (mut subquery, Copies { join, is_join_sufficient, .. }) =
+            self.subquery(query, Test::Exists, &[])?;
+        let link = join.as_ref().filter(|_| is_join_sufficient).and_then(semijoin::only_link);
         subquery.keys = join
             .map(|it| semijoin::keys(&self.environment, it, &subquery, &[]))
             .unwrap_or_default();
+        subquery.equivalent = link
+            .zip(subquery.keys.last())
+            .map(|(column, (_, keys))| Expr::Subquery(keys.clone(), vec![Expr::Field(column)]));
         if let (Some(expansion), ast::Body::Select(select)) = (&mut self.expansion, &query.body)
             && let [ast::Item::All(_, span)] = &select.items[..]
             && !select.is_distinct
@@ -77,7 +84,7 @@ impl Planner<'_> {
         is_negated: bool,
     ) -> Result<Expr> {
         let row = self.rounded_row(operand)?;
-        let (mut subquery, Copies { whole, join }) =
+        let (mut subquery, Copies { whole, join, .. }) =
             self.subquery(query, Test::Any(comparison), &row)?;
         let columns = if comparison == Comparison::Eq { row.len() } else { 1 };
         if subquery.query.fields.len() != columns || row.len() > columns {
@@ -123,6 +130,9 @@ impl Planner<'_> {
             let Some(mut stages) = planner.stages(query)? else { return planner.unplanned(query) };
             if is_in || test == Test::Exists {
                 copies.join = stages.necessary_join(&planner.environment);
+                copies.is_join_sufficient = stages.having.is_empty()
+                    && stages.slice.offset == 0
+                    && stages.slice.count != Some(0);
             }
             planner.reduce(&mut stages, test, row)?;
             Ok((stages.outputs.clone(), Box::new(stages)))

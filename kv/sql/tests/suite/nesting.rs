@@ -259,3 +259,22 @@ fn explain_shows_a_subquery_wherever_it_stands() {
         assert!(plan.contains("Subquery") && plan.contains("of users"), "{statement}:\n{plan}");
     }
 }
+
+#[test]
+fn exists_needs_no_lookups_for_the_rows_that_its_keys_have_found() {
+    let mut shop = Shop::new(Options::default());
+    let query = |rest: &str| {
+        format!(
+            "SELECT COUNT(name) FROM users u WHERE EXISTS (SELECT total FROM orders WHERE user = u.id AND id < 9 {rest})"
+        )
+    };
+    assert_eq!(shop.measure(&query("")), ("8".to_owned(), 2, 8));
+    for (rest, count) in [
+        ("AND total > 2 * org - 5", "2"),
+        ("HAVING total > 5", "3"),
+        ("LIMIT 1, 1", "0"),
+        ("LIMIT 0", "0"),
+    ] {
+        assert_eq!(shop.measure(&query(rest)).0, count, "{rest}");
+    }
+}
