@@ -92,12 +92,29 @@ fn best(
             false => search.extend(&Prefix::empty(1.0), at).times(runs),
         };
         let fanout = || Some(search.complete(vec![start.clone()])?.rows / start.rows);
+        let keeps_rows =
+            |it: &Member<'_>| it.0 == first.0 || keeps_most_rows(environment, it, conditions);
+        let wanted =
+            Wanted { may_sort: wanted.may_sort && members.iter().all(keeps_rows), ..wanted };
         let part = Prefix::limited(environment, first, conditions, wanted, fanout);
         limited.extend(part.and_then(|it| search.complete(vec![it.times(runs)])));
         starts.push(start);
     }
     let best = search.complete(starts).into_iter().chain(limited).min_by(Prefix::by_cost)?;
     Some(best.times(1.0 / runs))
+}
+
+/// Whether a member is a table most of whose rows satisfy its own conditions. Any other one may turn out to have none, and is
+/// better read first than after the sort of a large table.
+fn keeps_most_rows(
+    environment: &Environment<'_>,
+    (own, source): &Member<'_>,
+    conditions: &[(Set, Expr)],
+) -> bool {
+    let Some(table) = source.table() else { return false };
+    let local: Vec<&Expr> =
+        conditions.iter().filter(|it| it.0 & !OUTER == *own).map(|it| &it.1).collect();
+    Estimator::of(environment, table).is_some_and(|it| access::share_of(&it, table, &local) > 0.5)
 }
 
 struct Search<'a> {
@@ -200,8 +217,7 @@ impl Prefix {
         let rows = (limit as f64 / fanout).clamp(1.0, (estimator.rows() * share).max(1.0));
         let is_index_only = access::index_only(environment, &scan, &local).is_some();
         let cost = estimator.cost(&scan, is_index_only, || share * fanout);
-        let cost = presort.map_or(cost, |it| it.cost(cost, rows, fanout * UNEVENNESS))
-            + RETURNED_ROW * rows;
+        let cost = presort.map_or(cost, |it| it.cost(cost, rows)) + RETURNED_ROW * rows;
         Some(Prefix { order: vec![*own], joined: OUTER | own, products: 0, rows, cost })
     }
 }

@@ -12,6 +12,9 @@ use crate::plan::{Expr, Operator, Plan, SortKey, TOP_ROWS_MAX, TableRef, cannot_
 const SPARE_FACTOR: usize = 8;
 const COUNT_MIN: usize = 64;
 
+/// Maximum number of those beyond the page. Each response of a store may carry them all.
+const SPARE_MAX: usize = 1024;
+
 /// The expected rows up to which a table is joined whole. That costs little, and their keys can filter the other table.
 const JOINED_ROWS_MAX: f64 = 2000.0;
 
@@ -47,7 +50,7 @@ impl<'a> Presort<'a> {
             return None;
         }
         let limit = limit.filter(|it| *it < TOP_ROWS_MAX)?;
-        let count = (SPARE_FACTOR * limit).clamp(COUNT_MIN, TOP_ROWS_MAX);
+        let count = (SPARE_FACTOR * limit).min(limit + SPARE_MAX).clamp(COUNT_MIN, TOP_ROWS_MAX);
         let (estimator, (early, late)) = (Estimator::of(environment, table)?, divided(conditions));
         let [rows, matching] = [&early[..], conditions]
             .map(|it| estimator.rows() * access::share_of(&estimator, table, it));
@@ -65,11 +68,10 @@ impl<'a> Presort<'a> {
         })
     }
 
-    /// Returns the cost of the first `needed` rows, if one scan of the table costs `scan` and each row yields `fanout` rows of
-    /// the join. The more rows the join is expected to drop, the likelier it is to drop all of the first ones.
-    pub(super) fn cost(&self, scan: f64, needed: f64, fanout: f64) -> f64 {
-        let risk = if needed > self.count as f64 { 1.0 } else { (1.0 - fanout).max(0.0) };
-        scan + RETURNED_ROW * self.count as f64 + risk * (scan + SORTED_ROW * self.rows)
+    /// Returns the cost of the first `needed` rows, if one scan of the table costs `scan`.
+    pub(super) fn cost(&self, scan: f64, needed: f64) -> f64 {
+        let all = if needed > self.count as f64 { scan + SORTED_ROW * self.rows } else { 0.0 };
+        scan + RETURNED_ROW * self.count as f64 + all
     }
 
     /// Returns the sorted rows of the table. `rows` plans those that satisfy some conditions, always in the same order.
