@@ -25,10 +25,10 @@ impl Executor<'_> {
     pub(super) fn is_outdated(
         &mut self,
         scan: &Scan,
-        (entry, handle): &(Bytes, Bytes),
+        pair @ (entry, _): &(Bytes, Bytes),
     ) -> Result<bool> {
         let (table, Some(index)) = (&scan.source.table, scan.index) else { return Ok(false) };
-        let key = key::row_key(table.id, handle).into();
+        let key = scan.row_key(pair)?;
         let Some(written) = self.txn()?.written(&key)? else { return Ok(false) };
         let row = written.map(|it| Row::decode(table, (key, it))).transpose()?;
         Ok(row.is_none_or(|it| it.index_key(table, &table.indexes[index]) != entry))

@@ -204,8 +204,10 @@ impl Executor<'_> {
         if scan.index.is_none() || self.is_covered(scan) {
             return Ok(Some(fetched));
         }
-        let handles = fetched.values.values().flatten().chain(fetched.scanned().map(|it| &it.1));
-        let keys = handles.map(|it| key::row_key(scan.source.table.id, it).into()).collect();
+        let of_handle = |it: &Bytes| Ok(key::row_key(scan.source.table.id, it).into());
+        let keys = fetched.values.values().flatten().map(of_handle);
+        let keys =
+            keys.chain(fetched.scanned().map(|it| scan.row_key(it))).collect::<Result<_>>()?;
         Ok(self.fetch_values(keys, &mut fetched)?.then_some(fetched))
     }
 

@@ -47,7 +47,7 @@ impl<'a> Executor<'a> {
         let mut cursor = Cursor::over(ranges, scan.is_reverse, Some(scan.offset));
         if self.resources.pushes_down {
             let mut keys_only = Program::default();
-            (keys_only.has_keys, keys_only.outputs) = (true, scan.index.is_none().then(Vec::new));
+            (keys_only.has_keys, keys_only.outputs) = (true, Some(Vec::new()));
             cursor.push_down(keys_only.encode());
             cursor.share_requests(true);
         }

@@ -24,11 +24,20 @@ impl Executor<'_> {
         self.cursor_with(self.plain_program(), ranges)
     }
 
-    /// The same for the ranges of a scan, whose rows may lack the columns that nothing reads.
+    /// The same for the ranges of a scan, whose pairs may lack what nothing reads.
     pub(super) fn lookup_cursor(&mut self, scan: &Scan, ranges: Vec<KeyRange>) -> Result<Cursor> {
+        // Entries are merged with those of the transaction by their values.
+        match scan.index.is_some() && self.has_written_rows(&scan.source)? {
+            true => self.plain_cursor(ranges),
+            false => self.cursor_with(self.projecting_program(scan), ranges),
+        }
+    }
+
+    /// Returns a program that passes all pairs of a scan, without the parts that nothing reads.
+    pub(super) fn projecting_program(&self, scan: &Scan) -> Option<Bytes> {
         let mut program = Program::default();
         (program.has_keys, program.outputs) = (true, self.outputs(scan));
-        self.cursor_with(self.resources.pushes_down.then(|| program.encode()), ranges)
+        self.resources.pushes_down.then(|| program.encode())
     }
 
     fn cursor_with(&mut self, program: Option<Bytes>, ranges: Vec<KeyRange>) -> Result<Cursor> {
@@ -77,8 +86,11 @@ impl Executor<'_> {
     }
 
     /// Returns the sorted ids of the columns that the stores have to send for a scan; `None` if its values stay whole.
-    fn outputs(&self, Scan { source, index, .. }: &Scan) -> Option<Vec<u32>> {
-        if index.is_some() || source.columns().all(|slot| self.reads(slot)) {
+    fn outputs(&self, scan @ Scan { source, .. }: &Scan) -> Option<Vec<u32>> {
+        if scan.index.is_some() {
+            return scan.has_handles_in_keys().then(Vec::new);
+        }
+        if source.columns().all(|slot| self.reads(slot)) {
             return None;
         }
         let columns = source.columns().zip(&source.table.columns);

@@ -6,7 +6,6 @@ use foldhash::{HashSet, HashSetExt};
 
 use super::program::span_of;
 use super::{Consumer, Executor};
-use crate::codec::key;
 use crate::codec::range::KeyRange;
 use crate::datum::Value;
 use crate::error::{Kind, Result};
@@ -130,7 +129,8 @@ impl<'a> Executor<'a> {
         rows_read: usize,
     ) -> Result<()> {
         let is_long = scan.expected.is_none_or(|it| it > FETCH_ROWS);
-        let takes_program = scan.takes_program() || (is_long && self.is_covered(scan));
+        let takes_program = scan.takes_program()
+            || is_long && (self.is_covered(scan) || scan.has_handles_in_keys());
         if !(takes_program || cursor.has_several_ranges())
             || !self.resources.pushes_down
             || self.txn()?.is_serializable()
@@ -145,9 +145,8 @@ impl<'a> Executor<'a> {
             && !(is_reduced && cursor.leave_out_writes(self.txn()?)?);
         let program = match scan.index {
             // The entries of rows that the transaction has written have to be checked.
-            Some(_) if !takes_program || is_merged || self.has_written_rows(&scan.source)? => {
-                self.plain_program()
-            }
+            Some(_) if is_merged || self.has_written_rows(&scan.source)? => self.plain_program(),
+            Some(_) if !takes_program || !self.is_covered(scan) => self.projecting_program(scan),
             _ => self.program(scan, is_merged, rows_read),
         };
         program.into_iter().for_each(|it| cursor.push_down(it));
@@ -231,17 +230,20 @@ impl<'a> Executor<'a> {
         };
         if self.is_covered(scan) {
             let has_written = self.has_written_rows(source)?;
-            return self.each(pairs, |executor, pair @ (entry, handle)| {
+            return self.each(pairs, |executor, pair @ (entry, value)| {
                 if has_written && executor.is_outdated(scan, pair)? {
                     return Ok(true);
                 }
-                let first = executor.open_group(scan, handle);
-                executor.read_entry(scan, entry, first.as_ref().unwrap_or(handle))?;
+                let first = executor.open_group(scan, value);
+                executor.read_entry(
+                    scan,
+                    entry,
+                    scan.handle(entry, first.as_ref().unwrap_or(value))?,
+                )?;
                 consume(executor)
             });
         }
-        let keys: Vec<Bytes> =
-            pairs.iter().map(|(_, handle)| key::row_key(table.id, handle).into()).collect();
+        let keys = pairs.iter().map(|it| scan.row_key(it)).collect::<Result<Vec<Bytes>>>()?;
         let rows = match self.fetched_values(scan, &keys) {
             Some(rows) => rows,
             None => self.txn()?.get_many(&keys)?,

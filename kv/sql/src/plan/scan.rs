@@ -1,9 +1,11 @@
 //! The reading of one table by one of its keys: [`Scan`].
 
+use bytes::Bytes;
 use expr::program::Fold;
 
 use super::{Bounds, Expr, SortKey, TableRef};
-use crate::codec::entry;
+use crate::codec::{entry, key};
+use crate::error::{Error, Result};
 
 /// The offset from which skipping keys is worth a further request.
 const SKIPPED_MIN: usize = 200;
@@ -135,6 +137,33 @@ impl Scan {
         };
         let has = |column| is_in(self.key_columns(), column) || is_in(&table.primary_key, column);
         self.index.is_some() && (0..table.columns.len()).all(|at| !is_wanted(at) || has(at))
+    }
+
+    /// Whether it scans an index in whose keys the handles can be found, so that the stores need not read the values. Those lie
+    /// scattered in the log of bitcask.
+    pub(crate) fn has_handles_in_keys(&self) -> bool {
+        let table = &self.source.table;
+        self.index.is_some_and(|at| !table.indexes[at].is_unique)
+            && self.key_columns().iter().all(|at| entry::is_delimited(&table.columns[*at].ty))
+    }
+
+    /// Returns the handle of the row of an index entry, whose value may have been left out.
+    pub(crate) fn handle<'e>(&self, entry: &'e [u8], value: &'e [u8]) -> Result<&'e [u8]> {
+        if !self.has_handles_in_keys() {
+            return Ok(value);
+        }
+        let mut cells = entry.get(key::INDEX_PREFIX_BYTES..).unwrap_or_default();
+        match self.key_columns().iter().all(|_| entry::take(&mut cells).is_some()) {
+            true => Ok(cells),
+            false => {
+                Err(Error::corrupt(&format!("an index entry of '{}'", self.source.table.name)))
+            }
+        }
+    }
+
+    /// Returns the key of the row of an index entry.
+    pub(crate) fn row_key(&self, (entry, value): &(Bytes, Bytes)) -> Result<Bytes> {
+        Ok(key::row_key(self.source.table.id, self.handle(entry, value)?).into())
     }
 
     /// Whether the bounds name whole keys, which are fetched instead of scanned.

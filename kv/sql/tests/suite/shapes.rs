@@ -693,3 +693,19 @@ fn a_delete_fetches_the_descendants_of_its_rows_together() {
     let left = "SELECT (SELECT COUNT(*) FROM orders), COUNT(*), COUNT(o) FROM notes";
     assert_eq!(shop.measure(left).0, "2400 | 500 | 301");
 }
+
+#[test]
+fn scans_and_lookups_of_an_index_need_only_its_keys() {
+    let mut shop = Shop::new(Options::default());
+    for (query, expected) in [
+        ("SELECT COUNT(*) FROM orders WHERE user > 900", "300"),
+        ("SELECT SUM(id) FROM orders WHERE status = 'new'", "226500"),
+        ("SELECT SUM(total) FROM orders WHERE user = 5", "3012"),
+        ("SELECT SUM(total) FROM users u JOIN orders ON user = u.id WHERE u.id IN (5, 7)", "6030"),
+    ] {
+        shop.stores.take_scans_of_values();
+        let (result, _, pairs) = shop.measure(query);
+        assert!(result == expected && pairs > 0, "{query}: {result}");
+        assert_eq!(shop.stores.take_scans_of_values(), 0, "{query}");
+    }
+}

@@ -36,6 +36,8 @@ pub struct Stores {
     bounds: Mutex<Vec<Bytes>>,
     /// Pairs that scans have returned.
     scanned: AtomicUsize,
+    /// Scans for which the stores have read values.
+    scans_of_values: AtomicUsize,
     largest_program: AtomicUsize,
     ignores_programs: AtomicBool,
 }
@@ -65,6 +67,7 @@ impl Stores {
             changed: Notify::new(),
             bounds: Mutex::default(),
             scanned: AtomicUsize::new(0),
+            scans_of_values: AtomicUsize::new(0),
             largest_program: AtomicUsize::new(0),
             ignores_programs: AtomicBool::new(false),
         })
@@ -122,6 +125,11 @@ impl Stores {
     /// Returns the number of pairs that scans have returned since the last call.
     pub fn take_scanned(&self) -> usize {
         self.scanned.swap(0, Ordering::Relaxed)
+    }
+
+    /// Returns the number of scans since the last call that needed more than keys.
+    pub fn take_scans_of_values(&self) -> usize {
+        self.scans_of_values.swap(0, Ordering::Relaxed)
     }
 
     /// Returns the bytes of the largest program that a scan has carried since the last call.
@@ -191,11 +199,14 @@ impl Stores {
                     let (rows, records) = (*limit as usize, 4 * self.page as usize);
                     let program =
                         program.filter(|_| !self.ignores_programs.load(Ordering::Relaxed));
+                    let mut needs_values = true;
                     reduced = program.and_then(|program| {
                         expr::reduce(&program, rows, false, |it| {
+                            needs_values = it.needs_values();
                             ::txn::reduce(&*view, &read, it, records).expect("a scan")
                         })
                     });
+                    self.scans_of_values.fetch_add(needs_values.into(), Ordering::Relaxed);
                 }
                 let response =
                     reduced.unwrap_or_else(|| ::txn::read(&*view, &read).expect("a read"));
