@@ -190,3 +190,32 @@ fn a_sum_that_overflows_within_one_piece_is_an_error() {
         assert!(sum.starts_with("error 1690"), "{is_on}: {sum}");
     }
 }
+
+#[test]
+fn many_small_groups_are_read_in_the_order_of_an_index() {
+    let mut session = Stores::new(1000).connect();
+    let rows: Vec<String> =
+        (0..8000).map(|id| format!("({id}, {}, {})", id * 7 % 7000, id % 3)).collect();
+    let script = "CREATE TABLE t (id INT PRIMARY KEY, k INT, few INT, KEY (k), KEY (few)); INSERT INTO t VALUES";
+    execute(
+        &mut session,
+        &format!(
+            "{script} {}; UPDATE t SET k = id WHERE id > 1500; ANALYZE TABLE t",
+            rows.join(",")
+        ),
+    )
+    .unwrap();
+    for (query, method) in [
+        (
+            "SELECT k, COUNT(*), MAX(id) FROM t GROUP BY k$ HAVING COUNT(*) > 1 ORDER BY 2, 1",
+            "Aggregate in order",
+        ),
+        ("SELECT k, SUM(few) FROM t GROUP BY k$", "in the stores: aggregate"),
+        ("SELECT few, COUNT(*) FROM t GROUP BY few$", "in the stores: aggregate"),
+    ] {
+        let plan = run(&mut session, &format!("EXPLAIN {}", query.replace('$', "")));
+        assert!(plan.contains(method), "{plan}");
+        let [chosen, hashed] = ["", " + 0"].map(|it| run(&mut session, &query.replace('$', it)));
+        assert!(chosen == hashed && chosen.lines().count() > 2, "{query}");
+    }
+}

@@ -6,7 +6,7 @@ use super::{Slice, Stages, treats_equal_values_alike};
 use crate::function::aggregate::Aggregate;
 use crate::plan::{AggregateCall, Expr, Operator, Plan, Scan, Slot, SortKey, slots_of};
 use crate::planner::Environment;
-use crate::planner::access::{Representatives, Wanted};
+use crate::planner::access::{Representatives, Wanted, share_of};
 use crate::planner::cost::Estimator;
 use crate::planner::join::{First, Join, Relation};
 use crate::planner::operand::call;
@@ -17,6 +17,9 @@ const EXTREMES_MAX: usize = 16;
 
 /// Maximum share of a table's rows that the server sorts, so that the stores need not read the others.
 const TIES_SHARE_MAX: f64 = 0.125;
+
+/// The number of groups from which most rows of a store's response stand only for themselves.
+const COMBINED_GROUPS_MAX: f64 = 5000.0;
 
 impl Stages {
     /// Plans the join, and clears the order if the result will have it anyway. Returns whether the rows of each group
@@ -60,6 +63,9 @@ impl Stages {
                 self.order.clear();
             }
             return (plan, is_sorted);
+        }
+        if let Some((order, rows)) = self.order_of_many_groups(environment, &join) {
+            return join.plan(environment, Wanted::first(&order, Some(rows)), false);
         }
         let is_count = |it: &AggregateCall| it.function == Aggregate::Count;
         if self.is_grouped && self.group.is_empty() && self.aggregates.iter().all(is_count) {
@@ -148,6 +154,32 @@ impl Stages {
         };
         let is_plain = self.rollup.is_none() && self.windows.is_empty() && !sorted.is_empty();
         (is_plain && join.relations.iter().any(is_subject)).then(|| self.order.clone())
+    }
+
+    /// Returns the order of its groups and the rows of its only table, if the groups are too many for the stores to combine
+    /// their rows. An index with all needed columns then saves a hash table.
+    fn order_of_many_groups(
+        &self,
+        environment: &Environment<'_>,
+        join: &Join,
+    ) -> Option<(Vec<SortKey>, usize)> {
+        let [Relation::Table(table)] = &join.relations[..] else { return None };
+        let columns = as_slots(&self.group)?
+            .into_iter()
+            .map(|slot| table.columns().position(|it| it == slot));
+        let columns = columns.collect::<Option<Vec<usize>>>()?;
+        let begins_index =
+            table.table.indexes.iter().any(|it| it.columns.first() == columns.first());
+        if !begins_index || self.rollup.is_some() || self.locked.is_some() {
+            return None;
+        }
+        let estimator = Estimator::of(environment, table)?;
+        let groups: f64 = columns.iter().map(|at| estimator.distinct(*at)).product();
+        let rows =
+            estimator.rows() * share_of(&estimator, table, &Vec::from_iter(&join.conditions));
+        let order = self.group.iter().map(|it| SortKey { expr: it.clone(), is_descending: false });
+        (groups.min(rows) > COMBINED_GROUPS_MAX)
+            .then(|| (order.collect(), estimator.rows() as usize))
     }
 
     /// Returns an order of the input in which the first rows make the first groups of the result.
