@@ -29,6 +29,7 @@ mod group;
 mod hash;
 mod insert;
 mod leap;
+mod limit;
 mod offset;
 mod operator;
 mod program;

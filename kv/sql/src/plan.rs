@@ -135,6 +135,12 @@ pub(crate) enum Operator {
         offset: usize,
         count: usize,
     },
+    /// Passes on a page, and evaluates `total` for `FOUND_ROWS()` unless that is the last one.
+    CountApart {
+        offset: usize,
+        count: usize,
+        total: Expr,
+    },
     /// Produces each row once for each level of `WITH ROLLUP`.
     Rollup(Vec<RollupKey>),
 }
@@ -289,6 +295,7 @@ impl Operator {
             Operator::Window { call, .. } => call.exprs().collect(),
             Operator::Sort { keys, .. } => keys.iter().map(|it| &it.expr).collect(),
             Operator::Rollup(keys) => keys.iter().map(|it| &it.expr).collect(),
+            Operator::CountApart { total, .. } => vec![total],
             Operator::OrNulls(_)
             | Operator::Distinct { .. }
             | Operator::Limit { .. }

@@ -34,6 +34,7 @@ mod transitive;
 mod aggregate;
 mod call;
 mod expression;
+mod found_rows;
 mod indexed;
 mod load;
 mod parameter;

@@ -124,6 +124,7 @@ impl Executor<'_> {
             Operator::Lock(_) => ("Lock", Vec::new()),
             Operator::SkipLocked(_) => ("Lock, or skip", Vec::new()),
             Operator::CountAndLimit { .. } => ("Count and limit", Vec::new()),
+            Operator::CountApart { .. } => ("Count by a subquery", Vec::new()),
             Operator::Rollup(keys) => ("Rollup", keys.iter().map(|it| &it.expr).collect()),
         };
         let mut below = self.lines(input, profile)?;

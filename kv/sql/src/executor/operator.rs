@@ -70,16 +70,7 @@ impl<'a> Executor<'a> {
                 consume(self)
             }
             Operator::Distinct { slots, kept } => self.distinct(input, slots, kept, consume),
-            Operator::Limit { count: 0, .. } => Ok(true),
-            Operator::Limit { offset, count } => {
-                let (mut seen, mut wants_more) = (0, true);
-                self.run(input, &mut |executor| {
-                    seen += 1;
-                    wants_more = seen <= *offset || consume(executor)?;
-                    Ok(wants_more && seen < offset.saturating_add(*count))
-                })?;
-                Ok(wants_more)
-            }
+            Operator::Limit { offset, count } => self.limit(input, *offset, *count, consume),
             Operator::LimitWithTies { count, slot } => {
                 self.limit_with_ties(input, *count, *slot, consume)
             }
@@ -104,6 +95,9 @@ impl<'a> Executor<'a> {
             }),
             Operator::CountAndLimit { offset, count } => {
                 self.count_and_limit(input, *offset, *count, consume)
+            }
+            Operator::CountApart { offset, count, total } => {
+                self.count_apart(input, (*offset, *count), total, consume)
             }
             Operator::Rollup(keys) => {
                 let lookups = lookups_in(operator.exprs());
@@ -186,65 +180,6 @@ impl<'a> Executor<'a> {
     /// Whether the row in the slots satisfies all conditions.
     pub(super) fn passes(&mut self, conditions: &[Expr]) -> Result<bool> {
         self.each(conditions, |executor, it| Ok(executor.truth(it)? == Some(true)))
-    }
-
-    fn limit_with_ties(
-        &mut self,
-        input: &Plan,
-        count: usize,
-        slot: Slot,
-        consume: Consumer<'_, 'a>,
-    ) -> Result<bool> {
-        let (mut seen, mut last, mut wants_more) = (0, Vec::new(), true);
-        self.run(input, &mut |executor| {
-            seen += 1;
-            if seen == count {
-                last = executor.key_of(&[slot]);
-            } else if seen > count && executor.key_of(&[slot]) != last {
-                return Ok(false);
-            }
-            wants_more = consume(executor)?;
-            Ok(wants_more)
-        })?;
-        Ok(wants_more)
-    }
-
-    fn continue_with(
-        &mut self,
-        first: &Plan,
-        count: usize,
-        all: &Plan,
-        consume: Consumer<'_, 'a>,
-    ) -> Result<bool> {
-        let mut seen = 0;
-        let wants_more = self.run(first, &mut |executor| {
-            seen += 1;
-            consume(executor)
-        })?;
-        if !wants_more || seen < count {
-            return Ok(wants_more);
-        }
-        seen = 0;
-        self.run(all, &mut |executor| {
-            seen += 1;
-            Ok(seen <= count || consume(executor)?)
-        })
-    }
-
-    fn count_and_limit(
-        &mut self,
-        input: &Plan,
-        offset: usize,
-        count: usize,
-        consume: Consumer<'_, 'a>,
-    ) -> Result<bool> {
-        let mut seen = 0;
-        let wants_more = self.run(input, &mut |executor| {
-            seen += 1;
-            Ok(seen <= offset || seen - offset > count || consume(executor)?)
-        })?;
-        self.found_rows = Some(seen as u64);
-        Ok(wants_more)
     }
 
     /// Produces the row in the slots with its keys, and again for each total, with one more key replaced by null.

@@ -73,6 +73,7 @@ impl Operator {
             | Operator::LimitWithTies { .. }
             | Operator::Continue { .. }
             | Operator::CountAndLimit { .. }
+            | Operator::CountApart { .. }
             | Operator::Lock(_)
             | Operator::SkipLocked(_) => Vec::new(),
         }
@@ -168,6 +169,7 @@ impl Usage {
             | Operator::Sort { .. }
             | Operator::Limit { .. }
             | Operator::CountAndLimit { .. }
+            | Operator::CountApart { .. }
             | Operator::Rollup(_) => {}
         }
     }

@@ -11,7 +11,7 @@ use super::access::{self, Wanted};
 use super::order::{self, Member, Set, Source};
 use super::{Environment, equality, presort, simplify};
 use crate::plan::{
-    Estimate, Expr, Field, Plan, Query, Scan, Slot, SortKey, TableRef, listed_operand,
+    Estimate, Expr, Field, Plan, Query, Scan, Slot, SortKey, TableRef, cannot_fail, listed_operand,
 };
 use crate::syntax::ast::Comparison;
 
@@ -210,6 +210,16 @@ impl Join {
         if self.conditions.is_empty() {
             query.keep_first(first);
         }
+    }
+
+    /// Whether it reads only tables, and a second run reports nothing anew.
+    pub(super) fn is_repeatable(&self) -> bool {
+        self.conditions.iter().all(cannot_fail)
+            && self.relations.iter().all(|relation| match relation {
+                Relation::Table(_) => true,
+                Relation::Derived { .. } => false,
+                Relation::Optional(join) => join.is_repeatable(),
+            })
     }
 
     /// Whether a constant condition rejects all rows, so that nothing has to be read.

@@ -58,11 +58,6 @@ impl Slice {
         self.count.map(|count| count.saturating_add(self.offset))
     }
 
-    /// Returns the operator that takes the slice of all rows, and counts them.
-    pub(super) fn counting(self) -> Operator {
-        Operator::CountAndLimit { offset: self.offset, count: self.count.unwrap_or(usize::MAX) }
-    }
-
     /// Sorts rows, and takes the slice of them.
     pub(super) fn of(self, mut plan: Plan, keys: Vec<SortKey>, kept: Vec<Slot>) -> Plan {
         if !keys.is_empty() {
@@ -154,7 +149,7 @@ impl Stages {
         }
     }
 
-    fn is_volatile(&self) -> bool {
+    pub(super) fn is_volatile(&self) -> bool {
         self.exprs().chain(&self.join.conditions).any(Expr::is_volatile)
     }
 

@@ -25,10 +25,7 @@ impl Planner<'_> {
     pub(super) fn statement_once(&mut self, data: &ast::Data) -> Result<Statement> {
         match data {
             ast::Data::Query(query) if query.body.counts_rows() => {
-                let slice = self.slice(query.limit.as_ref())?;
-                let Query { plan, fields } = self
-                    .query_for(Destination::Client, &ast::Query { limit: None, ..query.clone() })?;
-                Ok(Statement::Query(Query { plan: plan.then(slice.counting()), fields }))
+                self.counted_query(query).map(Statement::Query)
             }
             ast::Data::Query(query) => {
                 self.query_for(Destination::Client, query).map(Statement::Query)
@@ -82,7 +79,11 @@ impl Planner<'_> {
         if tables.len() == names.len().max(1) { Ok(tables) } else { Err(not_updatable()) }
     }
 
-    fn query_for(&mut self, destination: Destination, query: &ast::Query) -> Result<Query> {
+    pub(super) fn query_for(
+        &mut self,
+        destination: Destination,
+        query: &ast::Query,
+    ) -> Result<Query> {
         if matches!(query.body, ast::Body::Select(_)) {
             self.destination = destination;
         }

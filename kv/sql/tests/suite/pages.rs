@@ -178,3 +178,31 @@ fn a_page_of_a_join_goes_on_beyond_the_first_rows_of_its_table() {
         }
     }
 }
+
+#[test]
+fn found_rows_are_counted_without_reading_all_rows() {
+    let mut shop = Shop::new(Options::default());
+    let list =
+        "SELECT SQL_CALC_FOUND_ROWS total FROM orders WHERE status = 'paid' ORDER BY id DESC";
+    let (page, reads, pairs) = shop.measure(&format!("{list} LIMIT 2"));
+    assert_eq!((&*page, &*shop.measure("SELECT FOUND_ROWS()").0), ("2999\n2998", "2850"));
+    assert!(reads <= 2 && pairs <= 3, "{reads} reads, {pairs} pairs");
+    // The statistics still promise many rows.
+    shop.measure("UPDATE orders SET status = 'new' WHERE id > 5");
+    for (limit, rows) in
+        [("0", 0), ("2", 2), ("5", 5), ("9", 5), ("3, 9", 2), ("5, 9", 0), ("7, 9", 0)]
+    {
+        let (page, ..) = shop.measure(&format!("{list} LIMIT {limit}"));
+        assert_eq!(page.lines().filter(|it| *it != "(no rows)").count(), rows, "{limit}");
+        assert_eq!(shop.measure("SELECT FOUND_ROWS()").0, "5", "{limit}");
+    }
+    for (query, found) in [
+        ("DISTINCT user FROM orders", "1000"),
+        ("user FROM orders GROUP BY user", "1000"),
+        ("total t FROM orders HAVING t > 2990", "10"),
+        ("o.id FROM orders o LEFT JOIN users u ON u.id IN (user, 1)", "5997"),
+    ] {
+        let script = format!("SELECT SQL_CALC_FOUND_ROWS {query} LIMIT 1; SELECT FOUND_ROWS()");
+        assert_eq!(shop.measure(&script).0, found, "{query}");
+    }
+}
