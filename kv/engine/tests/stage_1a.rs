@@ -589,12 +589,14 @@ fn run_merges(engine: &Bitcask) {
     assert!(ends, "merging must end once the garbage is gone; check the byte counts");
 }
 
-/// Finds the one place in the folder that holds `text`, and returns the file and the offset.
+/// Finds the one place in the segments that holds `text`, and returns the file and the offset.
 #[track_caller]
 fn find(files: &Files, text: &str) -> (PathBuf, usize) {
     let offset = |bytes: &[u8]| bytes.windows(text.len()).position(|it| it == text.as_bytes());
-    let found = files.iter().find_map(|(name, bytes)| Some((name.clone(), offset(bytes)?)));
-    found.expect("a value that was written must be in some file")
+    let mut segments =
+        files.iter().filter(|(name, _)| name.extension().is_some_and(|it| it == "seg"));
+    let found = segments.find_map(|(name, bytes)| Some((name.clone(), offset(bytes)?)));
+    found.expect("a value that was written must be in some segment")
 }
 
 /// Changes a file behind the back of a running engine.

@@ -1,8 +1,8 @@
-//! Hint files: the keys of a sealed segment without the values, for a fast start.
+//! Hint files: the keys of a sealed segment and the [prefixes](crate::Prefix) of its values, for a fast start.
 //!
 //! ```text
 //!  0  magic     8 bytes  "tkvhint\n"
-//!  8  version   u32      1
+//!  8  version   u32      2, or 1 without prefixes
 //! 12  seal      u32      the first four bytes of the frame that seals the segment
 //! 16  end       u64      where that frame starts
 //! 24  last_seq  u64      the newest batch in the segment
@@ -17,7 +17,7 @@
 //!        4  value_len  u32
 //!        8  offset     u32    where the record starts in the segment
 //!       12  seq        u64
-//!       20  key; of a range also the value
+//!       20  key; then the first ten bytes of the value, or all of a shorter one and of a range's
 //! ```
 //!
 //! A hint is a copy: a missing or damaged one costs time, nothing else. It is trusted if its CRC is right and the
@@ -39,7 +39,11 @@ use crate::folder::Folder;
 use crate::index::Index;
 
 const MAGIC: [u8; 8] = *b"tkvhint\n";
-const VERSION: u32 = 1;
+const VERSION: u32 = 2;
+
+/// The version of earlier releases, and of a damaged segment.
+const VERSION_WITHOUT_PREFIXES: u32 = 1;
+
 const HEAD: usize = 40;
 
 /// Number of items that are written at once. A whole hint of small records is nearly as large as its segment.
@@ -62,7 +66,8 @@ pub(super) fn write(folder: &Folder, segment: &Segment, run: &Run) -> Result<()>
     };
     let mut bytes = Vec::new();
     bytes.extend_from_slice(&MAGIC);
-    bytes.extend_from_slice(&VERSION.to_le_bytes());
+    let version = if run.lacks_prefixes { VERSION_WITHOUT_PREFIXES } else { VERSION };
+    bytes.extend_from_slice(&version.to_le_bytes());
     bytes.extend_from_slice(&seal[..4]);
     bytes.extend_from_slice(&end.to_le_bytes());
     bytes.extend_from_slice(&segment.last_seq.load(Ordering::Relaxed).to_le_bytes());
@@ -113,17 +118,17 @@ fn decode(segment: &Segment, mut bytes: Vec<u8>) -> Option<(Scan, Run)> {
     bytes.truncate(crc_at);
     let u32_at = |at: usize| u32::from_le_bytes(bytes[at..at + 4].try_into().expect("4 bytes"));
     let u64_at = |at: usize| u64::from_le_bytes(bytes[at..at + 8].try_into().expect("8 bytes"));
-    let (end, last_seq, count) = (u64_at(16), u64_at(24), u32_at(32));
+    let (version, end, last_seq, count) = (u32_at(8), u64_at(16), u64_at(24), u32_at(32));
     let seal = read_seal(segment, end)?;
     let len = segment.file.len().ok()?;
     if bytes[..8] != MAGIC
-        || u32_at(8) != VERSION
+        || !matches!(version, VERSION | VERSION_WITHOUT_PREFIXES)
         || bytes[12..16] != seal[..4]
         || len != end + FRAME_HEAD as u64
     {
         return None;
     }
-    let run = Run::decode(bytes, HEAD, count as usize)?;
+    let run = Run::decode(bytes, HEAD, count as usize, version == VERSION_WITHOUT_PREFIXES)?;
     let durable = segment.head.durable;
     Some((Scan { end, last_seq, durable, after: 0, how: End::Sealed }, run))
 }
@@ -153,6 +158,7 @@ pub(super) fn make(
         }
     }
     if is_damaged {
+        run.lacks_prefixes = true;
         sync()?;
     }
     run.sort();

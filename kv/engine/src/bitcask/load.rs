@@ -146,8 +146,8 @@ fn common_prefixes(runs: &[(NonZeroU32, Run)]) -> [usize; Cf::ALL.len()] {
 /// put and no newer range tombstone covers it (`Ranges::newest`); a range tombstone of the same
 /// batch does not hide it.
 ///
-/// Add each live record to a `Loader` and to `usage`, and call `live` with its segment and its size
-/// in bytes.
+/// Add each live record to a `Loader`, with its `Run::location`, and to `usage`, and call `live` with
+/// its segment and its size in bytes.
 pub(super) fn load(
     runs: &[(NonZeroU32, Run)],
     visible: u64,
@@ -177,8 +177,7 @@ pub(super) fn load(
         }
         last = Some((item.cf, key));
         if item.kind == Kind::Put && item.seq >= removed.newest(item.cf, key) {
-            let location = Location::new(segment, item.offset, item.value_len);
-            loader.push(item.cf, key, item.seq, location);
+            loader.push(item.cf, key, item.seq, run.location(segment, &item));
             usage.change(item.cf, key.len(), None, Some(item.value_len as usize));
             live(segment, item.record_len());
         }

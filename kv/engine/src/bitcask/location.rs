@@ -13,7 +13,7 @@ pub(super) struct Location {
     pub(super) offset: u32,
     /// The size of the value in bytes.
     pub(super) value_len: u32,
-    /// A copy of the value's first bytes, kept from its write or its copy by a merge until a restart. Comparisons ignore it.
+    /// A copy of the value's first bytes; `None` if the segment's hint has none. Comparisons ignore it.
     pub(super) prefix: Option<Prefix>,
 }
 

@@ -3,9 +3,11 @@
 mod sort;
 
 use std::cmp::Reverse;
+use std::num::NonZeroU32;
 
 use super::frame::{Kind, Record, record_len};
-use crate::{Cf, Range};
+use super::location::Location;
+use crate::{Cf, Prefix, Range};
 
 /// One record, without its value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -24,6 +26,11 @@ impl Item {
     /// The size of the record in bytes.
     pub(super) fn record_len(&self) -> u64 {
         record_len(usize::from(self.key_len), self.value_len)
+    }
+
+    /// The size of its value's prefix in bytes.
+    fn prefix_len(&self) -> usize {
+        Prefix::BYTES.min(self.value_len as usize)
     }
 }
 
@@ -75,7 +82,10 @@ impl Removed {
 /// Puts and deletes of one segment, and the ranges that it removes.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Run {
+    /// Each key, followed by the prefix of its value.
     keys: Vec<u8>,
+    /// Whether those prefixes are missing, or may be wrong.
+    pub(super) lacks_prefixes: bool,
     pub(super) items: Vec<Item>,
     pub(super) ranges: Vec<Removed>,
     /// Bytes of records that remove.
@@ -88,6 +98,17 @@ impl Run {
     pub(super) fn key(&self, item: &Item) -> &[u8] {
         let start = item.key_start as usize;
         &self.keys[start..start + usize::from(item.key_len)]
+    }
+
+    /// Returns the place of a put in a segment, with the prefix of its value if that is known.
+    pub(super) fn location(&self, segment: NonZeroU32, item: &Item) -> Location {
+        let prefix = self.prefix(item).map(Prefix::of);
+        Location { prefix, ..Location::new(segment, item.offset, item.value_len) }
+    }
+
+    fn prefix(&self, item: &Item) -> Option<&[u8]> {
+        let start = item.key_start as usize + usize::from(item.key_len);
+        (!self.lacks_prefixes).then(|| &self.keys[start..start + item.prefix_len()])
     }
 
     /// Adds a record of the batch `seq`, which starts at `offset` of the segment.
@@ -110,6 +131,7 @@ impl Run {
             seq,
         };
         self.keys.extend_from_slice(record.key);
+        self.keys.extend_from_slice(&record.value[..item.prefix_len()]);
         self.items.push(item);
     }
 
@@ -131,6 +153,7 @@ impl Run {
         for item in items {
             item.encode(out);
             out.extend_from_slice(self.key(item));
+            out.extend_from_slice(self.prefix(item).unwrap_or_default());
         }
     }
 
@@ -154,9 +177,15 @@ impl Run {
     }
 
     /// Reads the items of a hint file, which start at `at`; `None` if they make no sense.
-    pub(super) fn decode(bytes: Vec<u8>, mut at: usize, count: usize) -> Option<Run> {
+    pub(super) fn decode(
+        bytes: Vec<u8>,
+        mut at: usize,
+        count: usize,
+        lacks_prefixes: bool,
+    ) -> Option<Run> {
         let most = (bytes.len() - at) / ITEM_HEAD;
-        let mut run = Run { items: Vec::with_capacity(count.min(most)), ..Run::default() };
+        let mut run =
+            Run { items: Vec::with_capacity(count.min(most)), lacks_prefixes, ..Run::default() };
         for _ in 0..count {
             let item = Item::decode(&bytes, at)?;
             at += ITEM_HEAD + usize::from(item.key_len);
@@ -171,6 +200,7 @@ impl Run {
                 let record = Record { kind: item.kind, cf: item.cf, key, value, offset: 0 };
                 run.ranges.push(Removed { cf: item.cf, range: record.range(), seq: item.seq });
             } else {
+                at += if lacks_prefixes { 0 } else { item.prefix_len() };
                 run.items.push(item);
             }
         }

@@ -325,6 +325,46 @@ fn a_hint_of_several_pieces_is_used() {
     }
 }
 
+fn peek(engine: &Bitcask, key: &str) -> Peek {
+    let mut found = [Peek::Unknown];
+    engine.peek(Cf::Default, &[key.as_bytes()], &mut found);
+    found[0]
+}
+
+#[test]
+fn prefixes_survive_a_restart_with_and_without_a_hint() {
+    let values = ["", "short", "exactly 10", "more than ten bytes"];
+    for has_hint in [false, true] {
+        let fs = MemFs::new();
+        let engine = start(&fs).unwrap();
+        values.iter().for_each(|value| put(&engine, &format!("key {value}"), value));
+        if has_hint {
+            engine.shared.roll(&mut engine.shared.log.lock()).unwrap();
+            merge_all(&engine);
+        }
+        drop(engine);
+        assert_eq!(fs.exists(&segments(&fs)[0].with_extension("hint")).unwrap(), has_hint);
+        let engine = start(&fs).unwrap();
+        for value in values {
+            assert_eq!(peek(&engine, &format!("key {value}")), Peek::of(Some(value.as_bytes())));
+        }
+    }
+}
+
+#[test]
+fn a_hint_has_no_prefix_of_a_damaged_value() {
+    let fs = MemFs::new();
+    let engine = start(&fs).unwrap();
+    ["a", "b"].iter().for_each(|key| put(&engine, key, "value"));
+    damage(&fs, &engine, "a");
+    engine.shared.roll(&mut engine.shared.log.lock()).unwrap();
+    merge_all(&engine);
+    drop(engine);
+    let engine = start(&fs).unwrap();
+    assert_eq!((peek(&engine, "a"), get(&engine, "b").unwrap()), (Peek::Unknown, "value".into()));
+    assert!(engine.get(Cf::Default, b"a").is_err());
+}
+
 #[test]
 fn a_hint_is_used_and_a_bad_one_is_not() {
     let fs = MemFs::new();

@@ -153,6 +153,23 @@ class Fixtures(unittest.TestCase):
 
         self.each_format("collections", check)
 
+    def test_hint_files_with_the_prefixes_of_values(self):
+        def check(servers):
+            store = servers.folder / "data/store1"
+            self.assertEqual({hint.read_bytes()[8] for hint in store.rglob("*.hint")}, {2})
+            servers.store(1, SMALL_SEGMENTS)
+            servers.ready()
+            self.assertNotIn("hint file is of no use", (servers.folder / "0.log").read_text())
+            client = redis_client()
+            self.assertEqual([client.get(f"key:{n}") for n in range(300)], [b"%d" % n * 5 * n for n in range(300)])
+            # These need only the prefixes of the old values.
+            self.assertTrue(client.set("lasting", "new", keepttl=True))
+            self.assertAlmostEqual(time.time() + client.ttl("lasting"), YEAR_2099, delta=60)
+            self.assertEqual(client.zadd("zset", {"a": 1.5, "b": 0}, ch=True), 1)
+            self.assertEqual(client.zrange("zset", 0, -1), [b"b", b"a"])
+
+        self.each_format("hints", check)
+
     def test_a_file_of_users(self):
         def check(servers):
             servers.store(1, "--aclfile=data/users.acl")
