@@ -109,46 +109,53 @@ pub(super) fn choose(
         && !environment.is_serializable
         && let Some(estimator) = Estimator::of(environment, source)
     {
-        let matching = || share_of(&estimator, source, conditions);
-        let subquery = all.iter().map(|it| subquery_cost(&it.0)).fold(0.0, f64::max);
-        // A scan that does not begin with the subquery leaves it to the server to test each row.
-        let testing = |scan| match reads_subquery(scan) || subquery == 0.0 {
-            true => subquery_cost(scan),
-            false => {
-                let rows = estimator.rows_read(scan, matching);
-                RETURNED_ROW * rows + subquery.min(LOOKUP * rows)
-            }
-        };
-        // The stores keep only a short top-n from reaching the server.
-        let is_long = !wanted.order.is_empty() && wanted.limit.is_none_or(|it| it > TOP_ROWS_MAX);
-        let sorting = if is_long { SORTED_ROW * estimator.rows() * matching() } else { 0.0 };
-        let tested = conditions.iter().map(|it| it.slots().len()).sum::<usize>();
-        let is_counted = source.uses.as_ref().is_some_and(|it| it.iter().sum::<usize>() == tested);
-        let cost = |scan, is_ordered| {
-            let exact = index_only(environment, scan, conditions);
-            // If no column is read, the stores send as little for an entry as for a row.
-            let saved = match &exact {
-                Some(exact) if exact.len() == conditions.len() && is_counted => {
-                    SENT_ENTRY * estimator.rows_read(scan, matching)
-                }
-                None if is_ordered
-                    && skips_entries(environment, scan, conditions, wanted.offset) =>
-                {
-                    let skipped = estimator.rows_read(scan, matching).min(wanted.offset as f64);
-                    (FETCHED_ROW - SENT_ENTRY) * skipped
-                }
-                _ => 0.0,
-            };
-            estimator.cost(scan, exact.is_some(), matching) - saved
-                + testing(scan)
-                + if is_ordered { 0.0 } else { sorting }
-        };
-        let costs: Vec<f64> =
-            all.iter().map(|(scan, is_ordered)| cost(scan, *is_ordered)).collect();
-        let cheapest = (0..all.len()).min_by(|a, b| costs[*a].total_cmp(&costs[*b]));
-        return all.swap_remove(cheapest.unwrap_or(0));
+        return all.swap_remove(cheapest(&estimator, &all, conditions, wanted));
     }
     all.swap_remove(0)
+}
+
+/// Returns the position of the cheapest of some scans of a table. Each comes with whether it has the wanted order.
+fn cheapest(
+    estimator: &Estimator<'_>,
+    all: &[(Scan, bool)],
+    conditions: &[&Expr],
+    wanted: Wanted<'_>,
+) -> usize {
+    let (environment, source) = (estimator.environment(), &all[0].0.source);
+    let matching = || share_of(estimator, source, conditions);
+    let subquery = all.iter().map(|it| subquery_cost(&it.0)).fold(0.0, f64::max);
+    // A scan that does not begin with the subquery leaves it to the server to test each row.
+    let testing = |scan| match reads_subquery(scan) || subquery == 0.0 {
+        true => subquery_cost(scan),
+        false => {
+            let rows = estimator.rows_read(scan, matching);
+            RETURNED_ROW * rows + subquery.min(LOOKUP * rows)
+        }
+    };
+    // The stores keep only a short top-n from reaching the server.
+    let is_long = !wanted.order.is_empty() && wanted.limit.is_none_or(|it| it > TOP_ROWS_MAX);
+    let sorting = if is_long { SORTED_ROW * estimator.rows() * matching() } else { 0.0 };
+    let tested = conditions.iter().map(|it| it.slots().len()).sum::<usize>();
+    let is_counted = source.uses.as_ref().is_some_and(|it| it.iter().sum::<usize>() == tested);
+    let cost = |scan, is_ordered| {
+        let exact = index_only(environment, scan, conditions);
+        // If no column is read, the stores send as little for an entry as for a row.
+        let saved = match &exact {
+            Some(exact) if exact.len() == conditions.len() && is_counted => {
+                SENT_ENTRY * estimator.rows_read(scan, matching)
+            }
+            None if is_ordered && skips_entries(environment, scan, conditions, wanted.offset) => {
+                let skipped = estimator.rows_read(scan, matching).min(wanted.offset as f64);
+                (FETCHED_ROW - SENT_ENTRY) * skipped
+            }
+            _ => 0.0,
+        };
+        estimator.cost(scan, exact.is_some(), matching) - saved
+            + testing(scan)
+            + if is_ordered { 0.0 } else { sorting }
+    };
+    let costs: Vec<f64> = all.iter().map(|(scan, is_ordered)| cost(scan, *is_ordered)).collect();
+    (0..all.len()).min_by(|a, b| costs[*a].total_cmp(&costs[*b])).unwrap_or(0)
 }
 
 /// Whether a scan of an index fetches no rows for an offset.
