@@ -39,7 +39,7 @@ use super::scan::Scanner;
 use super::segment::Segment;
 use super::segment_head::{Listed, Origin, SEGMENT_HEAD, SegmentHead};
 use crate::index::{Horizon, Move};
-use crate::{Cf, Error, Prefix, Result};
+use crate::{Cf, Error, Result};
 use damage::Damaged;
 
 /// Maximum number of versions that are relocated while the write lock is held.
@@ -93,12 +93,7 @@ impl Moved {
         self.run.add(record, to, seq);
         if record.kind == Kind::Put {
             let (to, offset) = (to as u32, record.offset);
-            self.puts.push(MovedPut {
-                to,
-                segment: from.id,
-                offset,
-                prefix: Prefix::of(record.value),
-            });
+            self.puts.push(MovedPut { to, segment: from.id, offset });
         }
     }
 }
@@ -109,7 +104,6 @@ struct MovedPut {
     to: u32,
     segment: NonZeroU32,
     offset: u32,
-    prefix: Prefix,
 }
 
 impl Shared {
@@ -607,8 +601,8 @@ impl Shared {
     /// Points the index at the copies of up to `RELOCATIONS_MAX` items from `next` on, and advances
     /// `next`.
     ///
-    /// Only puts move. An item of `moved.run` has its new offset, and `moved.puts` maps that to the
-    /// old location and the `prefix` for the new one. Pass the `Move`s of one column family at a time to the index writer's
+    /// Only puts move. An item of `moved.run` has its new offset, which `moved.puts` maps to the
+    /// old location; `Run::location` gives the new one. Pass the `Move`s of one column family at a time to the index writer's
     /// `relocate`, which skips versions that are gone, so a later write wins.
     ///
     /// Its callback says whether the moved version is the key's newest. If so, move the record's
@@ -627,8 +621,7 @@ impl Shared {
                     let put = &moved.puts[at.expect("each put that was copied is in the list")];
                     let (segment, offset) = (put.segment, put.offset);
                     let from = Location::new(segment, offset, item.value_len);
-                    let prefix = Some(put.prefix);
-                    let to = Location { segment: output.id, offset: item.offset, prefix, ..from };
+                    let to = moved.run.location(output.id, item);
                     Move { key: moved.run.key(item), seq: item.seq, from, to }
                 })
                 .collect();
