@@ -1,7 +1,5 @@
 //! The pages far back in a list: a scan with an [offset](Scan::offset) counts keys, and reads only the rows after them.
 
-use expr::program::Program;
-
 use super::{Consumer, Executor};
 use crate::codec::range::KeyRange;
 use crate::error::Result;
@@ -45,12 +43,8 @@ impl<'a> Executor<'a> {
             ranges.reverse();
         }
         let mut cursor = Cursor::over(ranges, scan.is_reverse, Some(scan.offset));
-        if self.resources.pushes_down {
-            let mut keys_only = Program::default();
-            (keys_only.has_keys, keys_only.outputs) = (true, Some(Vec::new()));
-            cursor.push_down(keys_only.encode());
-            cursor.share_requests(true);
-        }
+        self.keyed_program(Some(Vec::new())).into_iter().for_each(|it| cursor.push_down(it));
+        cursor.share_requests(true);
         let mut left = scan.offset;
         while let Some(pairs) = self.next_page(&mut cursor)? {
             self.work(pairs.len())?;

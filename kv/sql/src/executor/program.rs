@@ -14,8 +14,13 @@ use crate::store::Cursor;
 impl Executor<'_> {
     /// Returns a program that passes all pairs unchanged. It makes the store take its faster way.
     pub(super) fn plain_program(&self) -> Option<Bytes> {
+        self.keyed_program(None)
+    }
+
+    /// Returns a program that passes all keys, with the columns of these ids; `None` keeps the values whole.
+    pub(super) fn keyed_program(&self, outputs: Option<Vec<u32>>) -> Option<Bytes> {
         let mut program = Program::default();
-        program.has_keys = true;
+        (program.has_keys, program.outputs) = (true, outputs);
         self.resources.pushes_down.then(|| program.encode())
     }
 
@@ -35,9 +40,7 @@ impl Executor<'_> {
 
     /// Returns a program that passes all pairs of a scan, without the parts that nothing reads.
     pub(super) fn projecting_program(&self, scan: &Scan) -> Option<Bytes> {
-        let mut program = Program::default();
-        (program.has_keys, program.outputs) = (true, self.outputs(scan));
-        self.resources.pushes_down.then(|| program.encode())
+        self.keyed_program(self.outputs(scan))
     }
 
     fn cursor_with(&mut self, program: Option<Bytes>, ranges: Vec<KeyRange>) -> Result<Cursor> {

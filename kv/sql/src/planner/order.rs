@@ -112,9 +112,13 @@ fn keeps_most_rows(
     conditions: &[(Set, Expr)],
 ) -> bool {
     let Some(table) = source.table() else { return false };
-    let local: Vec<&Expr> =
-        conditions.iter().filter(|it| it.0 & !OUTER == *own).map(|it| &it.1).collect();
+    let local = local_conditions(conditions, *own);
     Estimator::of(environment, table).is_some_and(|it| access::share_of(&it, table, &local) > 0.5)
+}
+
+/// Returns the conditions that read no other relation than one.
+fn local_conditions(conditions: &[(Set, Expr)], own: Set) -> Vec<&Expr> {
+    conditions.iter().filter(|it| it.0 & !OUTER == own).map(|it| &it.1).collect()
 }
 
 struct Search<'a> {
@@ -207,8 +211,7 @@ impl Prefix {
     ) -> Option<Prefix> {
         let (limit, table) =
             wanted.limit.filter(|_| !wanted.order.is_empty()).zip(source.table())?;
-        let local: Vec<&Expr> =
-            conditions.iter().filter(|it| it.0 & !OUTER == *own).map(|it| &it.1).collect();
+        let local = local_conditions(conditions, *own);
         let (scan, is_ordered) = access::choose(environment, table, &local, wanted);
         let presort =
             if is_ordered { None } else { Some(Presort::of(environment, table, &local, wanted)?) };
