@@ -83,8 +83,10 @@ pub struct Transaction {
     yielded: BTreeMap<Bytes, Timestamp>,
     /// Read set; `None` unless the transaction is serializable.
     reads: Option<Reads>,
-    /// Timestamp of the newest pessimistic lock; zero without one.
+    /// The latest timestamp at which it has read a key that it has locked; zero without one.
     for_update_ts: Timestamp,
+    /// Whether a request for locks has met a version that is newer than its start.
+    has_met_newer: bool,
     /// The first key that it has locked: the locks of all others name it.
     primary: Option<Bytes>,
     /// Renews the locks while there are any.

@@ -100,6 +100,7 @@ impl Transactions {
             yielded: BTreeMap::new(),
             reads: (options.isolation == Isolation::Serializable).then(Reads::default),
             for_update_ts: Timestamp::default(),
+            has_met_newer: false,
             primary: None,
             keep_alive: None,
             lock_wait: WAIT_MAX,

@@ -14,6 +14,7 @@
 //! ```
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use bytes::Bytes;
 use proto::txn::{
@@ -118,6 +119,10 @@ impl Transaction {
                 }
                 match self.attempt(&keys[done..end], read_ts, OnNewer::Take, true).await? {
                     Attempt::Granted(granted) => {
+                        if self.primary.is_none() {
+                            // Its lock must be renewed during the wait for the others.
+                            self.remember_locks(&keys[..1], &granted);
+                        }
                         all.add(granted);
                         done = end;
                     }
@@ -165,22 +170,16 @@ impl Transaction {
         let mut takes_newest = on_newer == OnNewer::Take;
         self.check_failure()?;
         let (txns, start_ts) = (self.snapshot.txns().clone(), self.start_ts());
+        let mut tries_start = !takes_newest && !self.has_met_newer;
         let yielded_at = keys.iter().filter_map(|key| self.yielded.get(key)).max().copied();
-        let mut waits = Waits {
-            txns: &txns,
-            waiter: start_ts,
-            patience: Patience::in_queue(start_ts).at_most(self.lock_wait),
-            keys: BTreeSet::new(),
-            is_hasty,
-            has_queued: false,
-            has_resolved: false,
-        };
+        let mut waits = Waits::new(&txns, start_ts, self.lock_wait, is_hasty);
         let (since, values) = loop {
             let (now, age_ms) = match self.age() {
                 Some(age) => (start_ts, age.as_millis() as u64),
                 None => txns.timestamp().await.map(|now| (now, start_ts.ms_until(now)))?,
             };
-            let for_update_ts = read_ts.unwrap_or(now).max(yielded_at.unwrap_or_default());
+            let since = read_ts.map_or(now, |it| if tries_start { start_ts } else { it });
+            let for_update_ts = since.max(yielded_at.unwrap_or_default());
             let request = PessimisticLock {
                 keys: keys.to_vec(),
                 primary: self.primary.as_ref().unwrap_or(&keys[0]).clone(),
@@ -201,6 +200,10 @@ impl Transaction {
                     break (for_update_ts, Vec::new());
                 }
                 Response::Failed(mut errors) => {
+                    self.has_met_newer |= errors.iter().any(is_newer_version);
+                    if std::mem::take(&mut tries_start) && were_all_read(&errors, read_ts) {
+                        continue;
+                    }
                     if !std::mem::replace(&mut takes_newest, true) && on_newer == OnNewer::Retry {
                         errors.retain(|it| !is_newer_version(it));
                     }
@@ -214,7 +217,7 @@ impl Transaction {
             }
         };
         waits.keys.clear();
-        self.for_update_ts = self.for_update_ts.max(since);
+        self.for_update_ts = self.for_update_ts.max(since).max(read_ts.unwrap_or_default());
         Ok(Attempt::Granted(Granted { since, values, is_durable: takes_newest }))
     }
 
@@ -282,6 +285,20 @@ impl Granted {
     }
 }
 
+impl<'a> Waits<'a> {
+    fn new(txns: &'a Transactions, waiter: Timestamp, limit: Duration, is_hasty: bool) -> Self {
+        Waits {
+            txns,
+            waiter,
+            patience: Patience::in_queue(waiter).at_most(limit),
+            keys: BTreeSet::new(),
+            is_hasty,
+            has_queued: false,
+            has_resolved: false,
+        }
+    }
+}
+
 impl Drop for Waits<'_> {
     fn drop(&mut self) {
         for key in std::mem::take(&mut self.keys) {
@@ -299,4 +316,14 @@ fn locks(errors: &[KeyError]) -> impl Iterator<Item = &LockInfo> {
 
 pub(super) fn is_newer_version(error: &KeyError) -> bool {
     matches!(error, KeyError::WriteConflict { reason: ConflictReason::Pessimistic, .. })
+}
+
+/// Whether a request was refused only for versions that a read at `read_ts` has seen.
+fn were_all_read(errors: &[KeyError], read_ts: Option<Timestamp>) -> bool {
+    errors.iter().all(|it| match it {
+        KeyError::WriteConflict { conflict_commit_ts, .. } => {
+            is_newer_version(it) && Some(*conflict_commit_ts) <= read_ts
+        }
+        _ => false,
+    })
 }

@@ -2,7 +2,8 @@
 //!
 //! A request that takes the newest version always becomes an entry of the log. One that fails on a newer version may stay
 //! in the leader's memory, because any copy of it locks the same version or nothing. So a transaction that allows locks in
-//! memory tries that kind first.
+//! memory tries that kind first. It also tries its start timestamp before a later one: the prewrite of a key that is unchanged since
+//! the start needs no lock, so the leader never has to propose that one.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -179,9 +180,12 @@ impl Transaction {
         self.writes.get(key).is_some_and(|it| it.is_locked && !it.is_durable)
     }
 
-    /// Divides keys into requests. The primary goes first: the other locks live as long as its lock is renewed.
+    /// Divides keys into requests. The other locks live as long as that of the primary is renewed, so it goes first unless all
+    /// are granted within moments. A request that cannot wait would keep some of them without it.
     fn requests<'k>(&self, keys: &'k [Bytes]) -> impl Iterator<Item = &'k [Bytes]> + use<'k> {
-        let (primary, others) = keys.split_at(keys.len().min(self.primary.is_none().into()));
+        let is_quick = self.allows_memory_locks && keys.len() <= MEMORY_KEYS;
+        let goes_first = self.primary.is_none() && (!is_quick || self.lock_wait.is_zero());
+        let (primary, others) = keys.split_at(keys.len().min(goes_first.into()));
         primary.chunks(1).chain(others.chunks(STEP_KEYS))
     }
 
@@ -201,6 +205,12 @@ impl Transaction {
         let on_newer = if is_durable { OnNewer::Take } else { on_newer };
         let granted = self.request_noted(keys, read_ts, on_newer).await?;
         self.allows_memory_locks = allows_memory;
+        self.remember_locks(keys, &granted);
+        Ok(granted)
+    }
+
+    /// Records the locks of at least one key. The first key of all becomes the primary.
+    pub(super) fn remember_locks(&mut self, keys: &[Bytes], granted: &Granted) {
         if self.primary.is_none() {
             let (txns, primary) = (self.snapshot.txns(), keys[0].clone());
             self.keep_alive =
@@ -213,7 +223,6 @@ impl Transaction {
             (change.is_locked, change.is_durable) = (true, granted.is_durable);
             change.is_newer |= is_newer;
         }
-        Ok(granted)
     }
 
     /// Requests locks, and keeps the keys in `maybe_locked` unless it learns what became of them.

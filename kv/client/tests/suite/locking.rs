@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
-use proto::txn::{self, KeyError, WaitFor, Write};
+use proto::txn::{self, KeyError, PessimisticLock, WaitFor, Write};
 use proto::{Request, Response, scheduler};
 use tinykv_client::{Cluster, Error, Pending, Transaction, Transactions, TxnOptions};
 use tokio::time::{Instant, sleep_until, timeout};
@@ -66,19 +66,21 @@ async fn a_request_within_one_region_takes_its_first_keys_after_one_wait() {
     locked.unwrap();
 }
 
-/// A client with a clock, which knows the regions. It records its waits, and its scheduler can stall.
+/// A client with a clock, which knows the regions. It records its waits and its requests for locks, and its scheduler can stall.
 struct Observed {
     process: Arc<Process>,
     begun: Instant,
     waits: Mutex<Vec<WaitFor>>,
+    locks: Mutex<Vec<PessimisticLock>>,
     is_stalled: AtomicBool,
 }
 
 impl Observed {
     fn start() -> (Transactions, Transactions, Arc<Observed>) {
-        let ((others, process), (waits, is_stalled)) =
+        let ((others, process), (waits, locks, is_stalled)) =
             (Stores::new().client(None), Default::default());
-        let observed = Arc::new(Observed { process, begun: Instant::now(), waits, is_stalled });
+        let observed =
+            Arc::new(Observed { process, begun: Instant::now(), waits, locks, is_stalled });
         (others, Transactions::new(observed.clone()), observed)
     }
 }
@@ -89,6 +91,9 @@ impl Cluster for Observed {
             Request::Scheduler(_) if self.is_stalled.load(Relaxed) => return Box::pin(pending()),
             Request::Scheduler(scheduler::Request::Wait(wait)) => {
                 self.waits.lock().unwrap().push(wait.clone())
+            }
+            Request::TxnWrite(Write::PessimisticLock(lock)) => {
+                self.locks.lock().unwrap().push(lock.clone())
             }
             _ => {}
         }
@@ -125,6 +130,51 @@ async fn a_large_request_has_no_key_of_a_later_region_while_it_waits() {
     });
     locked.unwrap();
     assert!(others.versions("z").await.unwrap().lock.is_some());
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_first_key_of_a_first_request_stays_locked_during_a_long_wait() {
+    let (others, txns, _) = Observed::start();
+    let (mut holder, mut waiter) = (begin(&others).await, begin(&txns).await);
+    holder.get_for_update("z").await.unwrap();
+    waiter.allow_memory_locks();
+    let wanted = keys("a z");
+    let (locked, ()) = tokio::join!(waiter.batch_get_for_update(&wanted), async {
+        pause(5000).await;
+        let mut late = begin(&others).await;
+        late.limit_lock_wait(Duration::from_millis(500));
+        let refused = late.get_for_update("a").await;
+        assert!(matches!(refused, Err(Error::LockTimeout { .. })), "{refused:?}");
+        holder.rollback().await.unwrap();
+    });
+    locked.unwrap();
+    waiter.commit().await.unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn locks_are_asked_for_at_the_start_timestamp_until_one_meets_a_newer_version() {
+    let (others, txns, observed) = Observed::start();
+    let mut txn = begin(&txns).await;
+    txn.allow_memory_locks();
+    let write = async |key: &'static str| {
+        let mut other = begin(&others).await;
+        other.put(key, "new");
+        other.commit().await.unwrap();
+    };
+    write("b").await;
+    let (start_ts, read_ts) = (txn.start_ts(), txns.timestamp().await.unwrap());
+    txns.snapshot(read_ts).batch_get(keys("a b c d")).await.unwrap();
+    write("d").await;
+    for (key, is_unchanged, is_newer) in
+        [("a", true, false), ("b", true, true), ("c", true, true), ("d", false, true)]
+    {
+        assert_eq!(txn.lock_keys(&keys(key), read_ts).await.unwrap(), is_unchanged, "{key}");
+        assert_eq!(txn.has_locked_newer(&key.into()), is_newer, "{key}");
+    }
+    let asked = std::mem::take(&mut *observed.locks.lock().unwrap());
+    let asked = Vec::from_iter(asked.iter().map(|it| (it.for_update_ts, it.takes_newest)));
+    let (early, late) = ((start_ts, false), (read_ts, false));
+    assert_eq!(asked, [early, early, late, late, late, (read_ts, true)]);
 }
 
 #[tokio::test(start_paused = true)]
