@@ -93,8 +93,12 @@ impl<'a> Executor<'a> {
                 return Ok(false);
             }
             (pages, rows) = (pages + 1, rows + pairs.len());
-            // Its subqueries may have run by now.
-            if !scan.pushed.pending.is_empty() && pages.is_power_of_two() && cursor.has_more() {
+            // Its subqueries may have run by now, or it is long enough to leave out more of the transaction's writes.
+            let may_improve = match scan.pushed.pending.is_empty() {
+                true => pages == 1 && is_reduced(scan),
+                false => pages.is_power_of_two(),
+            };
+            if may_improve && cursor.has_more() {
                 self.push_down(scan, &span, &mut cursor, rows)?;
             }
         }
@@ -137,12 +141,8 @@ impl<'a> Executor<'a> {
         {
             return Ok(());
         }
-        // Writes can be left out only before the first page, and pending conditions change the program later.
-        let is_reduced = scan.index.is_none()
-            && scan.pushed.reduction.is_some()
-            && scan.pushed.pending.is_empty();
         let is_merged = self.txn()?.has_written(span)?
-            && !(is_reduced && cursor.leave_out_writes(self.txn()?)?);
+            && !(is_reduced(scan) && cursor.leave_out_writes(self.txn()?)?);
         let program = match scan.index {
             // The entries of rows that the transaction has written have to be checked.
             Some(_) if is_merged || self.has_written_rows(&scan.source)? => self.plain_program(),
@@ -284,4 +284,9 @@ impl<'a> Executor<'a> {
         self.partials = partials.filter(|it| !it.is_empty());
         first
     }
+}
+
+/// Whether the stores reduce the rows of a table, by a program that stays the same.
+fn is_reduced(scan: &Scan) -> bool {
+    scan.index.is_none() && scan.pushed.reduction.is_some() && scan.pushed.pending.is_empty()
 }

@@ -37,6 +37,9 @@ const BUNDLED_BYTES_MAX: usize = 64 << 10;
 /// Maximum number of the transaction's own writes at which requests are cut.
 const LEFT_OUT_MAX: usize = 32;
 
+/// The same for one range that may be short, so that a single merged page would cover it.
+const LEFT_OUT_EARLY_MAX: usize = 3;
+
 /// Bytes of unread pages from which a lane waits for the consumer.
 const AHEAD_BYTES: usize = 64 << 10;
 
@@ -52,6 +55,7 @@ pub(crate) struct Cursor {
     program: Option<Bytes>,
     /// Whether a request may cover several lanes.
     bundles: bool,
+    leaves_out_writes: bool,
     /// Number of requests so far.
     requests: u64,
 }
@@ -88,6 +92,7 @@ impl Cursor {
             page_size: expected.unwrap_or(BATCH_KEYS).clamp(1, PAGE_MAX),
             program: None,
             bundles: false,
+            leaves_out_writes: false,
             requests: 0,
         }
     }
@@ -96,15 +101,21 @@ impl Cursor {
         self.lanes.len() > 1
     }
 
-    /// Cuts the keys that the transaction has written out of the requests of a new cursor, so that no page of a store has
-    /// to be merged with them. Returns `false` if they are too many.
+    /// Cuts the keys that the transaction has written out of all further requests, so that no page of a store has
+    /// to be merged with them. Returns `false` if they are too many, or if it has read ahead.
     pub(crate) fn leave_out_writes(&mut self, txn: &mut Txn) -> Result<bool> {
+        let has_read_ahead = |it: &Lane| it.request.is_some() || !it.pages.is_empty();
+        if self.leaves_out_writes || self.lanes.iter().any(has_read_ahead) {
+            return Ok(self.leaves_out_writes);
+        }
+        let may_be_short = self.lanes.len() == 1 && !self.lanes[0].has_begun;
+        let limit = if may_be_short { LEFT_OUT_EARLY_MAX } else { LEFT_OUT_MAX };
         let (mut lanes, mut count) = (VecDeque::new(), 0);
         for lane in &self.lanes {
             let (mut unread, Range { mut start, end }) = (lane.rest.clone(), lane.rest.clone());
-            let own = txn.buffer.page(&mut unread, false, LEFT_OUT_MAX)?;
+            let own = txn.buffer.page(&mut unread, false, limit)?;
             count += own.len();
-            if count > LEFT_OUT_MAX || !unread.is_empty() {
+            if count > limit || !unread.is_empty() {
                 return Ok(false);
             }
             let mut parts = Vec::new();
@@ -120,7 +131,7 @@ impl Cursor {
             }
             lanes.extend(parts);
         }
-        self.lanes = lanes;
+        (self.lanes, self.leaves_out_writes, self.patience) = (lanes, true, 0);
         Ok(true)
     }
 
