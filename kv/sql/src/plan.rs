@@ -182,6 +182,8 @@ pub(crate) struct TableRef {
     pub(crate) first: Slot,
     /// Whether the statement locks its rows.
     pub(crate) is_locking: bool,
+    /// Whether that is due to a locking clause, which also keeps new children of the rows out.
+    pub(crate) is_guarded: bool,
     /// How often its query reads each column, for the choice of an index; `None` if it needs whole rows.
     pub(crate) uses: Option<Arc<[usize]>>,
 }

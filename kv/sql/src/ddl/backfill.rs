@@ -171,7 +171,8 @@ impl Backfill<'_> {
         let found = self.look_up(txn, entries)?;
         let current =
             Vec::from_iter(found.into_iter().filter_map(|(entry, row)| Some((entry, row?))));
-        txn.prefetch(current.iter().map(|it| checked(it.0.clone())).collect::<Result<_>>()?)?;
+        let keys = current.iter().map(|it| checked(it.0.clone())).collect::<Result<_>>()?;
+        txn.prefetch(keys, Vec::new())?;
         for (entry, row) in current {
             match txn.get(&entry)? {
                 None => txn.set(entry, Some(row.handle()))?,

@@ -2,6 +2,7 @@
 //!
 //! A new reference shares the lock of its parent's key, and the removal of a key excludes all references to it.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -56,13 +57,17 @@ impl<'a> Executor<'a> {
 
     /// Locks a row that a query has selected. As in InnoDB, it gets no new children meanwhile.
     pub(super) fn lock_row(&mut self, key: Bytes) -> Result<()> {
-        let tables = self.references.zip(key::table_of(&key));
+        let is_parent = key::table_of(&key).is_some_and(|it| self.has_parent_rows(it));
         let txn = self.txn()?;
-        if txn.follows_commits() && tables.is_some_and(|(all, table)| all.is_row_referenced(table))
-        {
+        if is_parent && txn.follows_commits() {
             txn.withdraw(&key)?;
         }
         txn.lock(key)
+    }
+
+    /// Whether a foreign key refers to the primary key of the table with this id.
+    pub(super) fn has_parent_rows(&self, table: u64) -> bool {
+        self.references.is_some_and(|it| it.is_row_referenced(table))
     }
 
     fn references_of(&self, table: &Table) -> Option<&'a References> {
@@ -95,24 +100,25 @@ impl<'a> Executor<'a> {
         }
     }
 
-    /// Reads at once the parents that some changes of rows are going to look up.
-    pub(super) fn prefetch_parents<'r>(
+    /// Returns the parents that some changes of rows are going to read from the stores.
+    pub(super) fn unread_parents<'r>(
         &mut self,
         table: &Table,
         rows: impl Iterator<Item = (Option<&'r Row>, &'r Row)>,
-    ) -> Result<()> {
+    ) -> Result<Vec<Bytes>> {
         let Some(links) = self.references.map(|it| it.from(table)).filter(|it| !it.is_empty())
         else {
-            return Ok(());
+            return Ok(Vec::new());
         };
         let keys_of = |(old, new): (Option<&'r Row>, &'r Row)| {
             let changed = links.iter().filter(move |it| is_new_reference(it, old, new));
             changed.filter_map(move |it| parent_key(it, new))
         };
-        let mut keys: Vec<Bytes> = rows.flat_map(keys_of).collect();
-        keys.sort_unstable();
-        keys.dedup();
-        self.txn()?.prefetch_more(keys)
+        let mut unread = Vec::new();
+        for key in rows.flat_map(keys_of).collect::<BTreeSet<Bytes>>() {
+            unread.extend(self.txn()?.lacks_parent(&key)?.then_some(key));
+        }
+        Ok(unread)
     }
 
     /// Returns a row that the statement has found as it is now, after any cascades.
@@ -195,8 +201,8 @@ impl<'a> Executor<'a> {
                 && parent.rank > link.rank
                 && old.is_none_or(|old| differ(old, row, &parent.columns))
                 && parent.table.key_prefix(parent.index, cells(row, &parent.columns)) == key;
-            if !is_ahead && self.txn()?.get(&key)?.is_some() {
-                return self.txn()?.rely_on(&key);
+            if !is_ahead && self.txn()?.rely_on(&key)? {
+                return Ok(());
             }
             self.txn()?.miss(key)?;
         }

@@ -152,12 +152,12 @@ impl Executor<'_> {
         for (rows, generated) in rows.chunks(BATCH_ROWS).zip(generated.chunks(BATCH_ROWS)) {
             // The claims of the first batch were fetched with the floor.
             if changes.rows > before {
-                self.prefetch_claims(table, rows, None)?;
+                let (claims, parents) = self.lookups_of(table, rows)?;
+                self.txn()?.prefetch(claims, parents)?;
             }
             if insert.replace || !insert.target.assignments.is_empty() {
                 self.prefetch_duplicates(table, rows)?;
             }
-            self.prefetch_parents(table, rows.iter().map(|it| (None, it)))?;
             for (row, is_generated) in rows.iter().zip(generated) {
                 changes.rows += 1;
                 changes.met_id = id_of(table, row);
@@ -178,7 +178,7 @@ impl Executor<'_> {
         Ok(())
     }
 
-    /// Assigns ids and keys to new rows, and prefetches the claims of the first batch.
+    /// Assigns ids and keys to new rows, and prefetches the claims and parents of the first batch.
     ///
     /// The floor of the counter is read along with the claims, which saves a round trip. It is rarely in the way; if
     /// so, the ids are generated again.
@@ -194,8 +194,10 @@ impl Executor<'_> {
             let txn = self.txn()?;
             let rows: Vec<Row> =
                 values.into_iter().map(|it| txn.new_row(table, it)).collect::<Result<_>>()?;
-            let floor = first.map(|_| floor_key(table.counter_id));
-            self.prefetch_claims(table, &rows[..rows.len().min(BATCH_ROWS)], floor)?;
+            let (claims, mut others) =
+                self.lookups_of(table, &rows[..rows.len().min(BATCH_ROWS)])?;
+            others.extend(first.map(|_| floor_key(table.counter_id)));
+            self.txn()?.prefetch(claims, others)?;
             let Some(id) = first.map(|at| i128::from(id_of(table, &rows[at]))) else {
                 return Ok(rows);
             };
@@ -206,9 +208,11 @@ impl Executor<'_> {
         }
     }
 
-    fn prefetch_claims(&mut self, table: &Table, rows: &[Row], other: Option<Bytes>) -> Result<()> {
-        let claims = rows.iter().flat_map(|it| it.claims(table, None)).map(|(key, _)| key);
-        self.txn()?.prefetch(claims.chain(other).map(checked).collect::<Result<_>>()?)
+    /// Returns the keys that new rows claim, and the parents that have to be read for them.
+    fn lookups_of(&mut self, table: &Table, rows: &[Row]) -> Result<(Vec<Bytes>, Vec<Bytes>)> {
+        let claims = rows.iter().flat_map(|it| it.claims(table, None));
+        let claims = claims.map(|(key, _)| checked(key)).collect::<Result<_>>()?;
+        Ok((claims, self.unread_parents(table, rows.iter().map(|it| (None, it)))?))
     }
 
     /// Fetches the rows that have a unique value of a new row. Its claims are fetched already.

@@ -169,10 +169,11 @@ impl<'a> Executor<'a> {
     /// Produces the rows for whole keys of a scan.
     fn get(&mut self, scan: &Scan, keys: &[Bytes], consume: Consumer<'_, 'a>) -> Result<bool> {
         let widths = &self.resources.store.widths;
+        let is_guarded = scan.source.is_guarded && self.has_parent_rows(scan.source.table.id);
         let (fetched, txn, mut pairs) = (self.fetched_values(scan, keys), self.txn()?, Vec::new());
         let values = match fetched {
             Some(values) => values,
-            None if scan.source.is_locking => txn.get_to_lock(keys)?,
+            None if scan.source.is_locking => txn.get_to_lock(keys, is_guarded)?,
             None => txn.get_many(keys)?,
         };
         if scan.index.is_none() {
@@ -264,7 +265,10 @@ impl<'a> Executor<'a> {
                     executor.slots[source.key_slot()] = Value::Bytes(row.key);
                     consume(executor)
                 }
-                _ => Ok(true),
+                _ => {
+                    executor.txn()?.miss_row();
+                    Ok(true)
+                }
             }
         })
     }

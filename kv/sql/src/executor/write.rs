@@ -75,11 +75,14 @@ impl Executor<'_> {
             let claims = updates
                 .iter()
                 .flat_map(|(at, [old, new])| new.claims(&sources[*at].table, Some(old)));
-            self.txn()?.prefetch(claims.map(|(key, _)| checked(key)).collect::<Result<_>>()?)?;
+            let claims = claims.map(|(key, _)| checked(key)).collect::<Result<_>>()?;
+            let mut parents = Vec::new();
             for (at, source) in sources.iter().enumerate() {
                 let own = updates.iter().filter(|it| it.0 == at);
-                self.prefetch_parents(&source.table, own.map(|(_, [old, new])| (Some(old), new)))?;
+                let own = own.map(|(_, [old, new])| (Some(old), new));
+                parents.extend(self.unread_parents(&source.table, own)?);
             }
+            self.txn()?.prefetch(claims, parents)?;
             for (at, versions) in updates {
                 if let Some([old, new]) = self.rebased(&targets[at].source.table, versions)? {
                     changes.affected += u64::from(self.replace(&targets[at], &old, &new)?);

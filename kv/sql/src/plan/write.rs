@@ -29,7 +29,7 @@ pub(crate) struct Selection {
 }
 
 impl Statement {
-    /// Returns the table of a query that reads nothing but one row by its primary key.
+    /// Returns the table of a query that reads nothing but one row by a unique key.
     pub(crate) fn single_get(&self) -> Option<&Arc<Table>> {
         let Statement::Query(query) = self else { return None };
         let mut plan = &query.plan;
@@ -39,7 +39,7 @@ impl Statement {
             plan = input;
         }
         let Plan::Scan(scan) = plan else { return None };
-        (scan.index.is_none() && scan.is_one_row()).then_some(&scan.source.table)
+        scan.is_one_row().then_some(&scan.source.table)
     }
 }
 

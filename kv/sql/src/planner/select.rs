@@ -260,6 +260,7 @@ fn locked_slots(join: &mut Join, lock: &ast::Lock) -> Result<Vec<Slot>> {
     }
     tables.retain(|it| lock.tables.is_empty() || lock.tables.iter().any(|name| it.is_named(name)));
     // A scan of a marked table waits for the locks of the keys that it names.
-    tables.iter_mut().for_each(|it| it.is_locking = !lock.skips_locked);
+    let waits = !lock.skips_locked;
+    tables.iter_mut().for_each(|it| (it.is_locking, it.is_guarded) = (waits, waits));
     Ok(tables.iter().map(|it| it.key_slot()).collect())
 }

@@ -127,6 +127,7 @@ impl Planner<'_> {
             alias: alias.to_owned(),
             first: self.slots,
             is_locking: false,
+            is_guarded: false,
             uses: None,
         };
         (self.slots, self.tables) = (source.key_slot() + 1, self.tables + 1);

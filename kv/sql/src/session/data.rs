@@ -178,8 +178,8 @@ impl Session {
         }
     }
 
-    /// Runs a query without a timestamp, if it reads only one key and would take a snapshot of its own. The newest version
-    /// is as good.
+    /// Runs a query without a timestamp, if it reads only one row and would take a snapshot of its own. The newest version
+    /// is as good, also of a row that a unique entry leads to, if the row still has that entry.
     fn get_latest(&mut self, data: &Data, request: Request<'_>) -> Result<Option<Outcome>> {
         self.begin_implicitly();
         if request.id.is_none() || self.txn.as_ref().is_some_and(|it| !it.reads_newest()) {
@@ -196,14 +196,10 @@ impl Session {
         let planned = planned.ok().filter(|it| it.single_get.as_ref().is_some_and(is_shared));
         let Some(planned) = planned else { return Ok(None) };
         let options = self.take_options(false);
-        let outcome = self.run(
-            &planned,
-            request,
-            Some(&mut Txn::latest(&self.instance.store, options)),
-            None,
-        )?;
+        let mut txn = Txn::latest(&self.instance.store, options);
+        let outcome = self.run(&planned, request, Some(&mut txn), None)?;
         // After a long wait, the row may have moved to a rebuilt table.
-        Ok(self.instance.store.is_recent(&catalog)?.then_some(outcome))
+        Ok((!txn.is_outrun() && self.instance.store.is_recent(&catalog)?).then_some(outcome))
     }
 
     /// Returns the plan of a statement, by a catalog that is valid for its snapshot if it has one.

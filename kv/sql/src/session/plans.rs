@@ -32,7 +32,7 @@ pub(super) struct Planned {
     pub(super) read_slots: Vec<bool>,
     pub(super) outputs: Vec<Slot>,
     pub(super) columns: Vec<ResultColumn>,
-    /// Its table, if it reads one key, and so needs no snapshot.
+    /// Its table, if it reads one row by a unique key, and so needs no snapshot.
     pub(super) single_get: Option<Arc<Table>>,
     /// Of a write: the foreign keys of its catalog.
     pub(super) references: Option<Arc<References>>,

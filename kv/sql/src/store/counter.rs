@@ -163,7 +163,7 @@ impl Txn {
             ..self.options.clone()
         };
         let reserved = self.store.transact(&options, |txn| {
-            txn.prefetch(vec![counter_key(counter), floor_key(counter)])?;
+            txn.prefetch(vec![counter_key(counter), floor_key(counter)], Vec::new())?;
             let mut read = |key| decode_counter(txn.get(&key)?).map(i128::from);
             let (free, floor) = (read(counter_key(counter))?, read(floor_key(counter))?);
             let mut new =

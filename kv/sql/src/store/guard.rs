@@ -5,7 +5,8 @@
 //! stripe, and a server spreads its transactions evenly over the stripes.
 //!
 //! A committed lock leaves a record, which makes a statement with an older snapshot run again. So the statement that
-//! comes second sees the new child, or that the parent is gone.
+//! comes second sees the new child, or that the parent is gone. A parent that its transaction has inserted needs no guard: nobody
+//! else sees it before its children.
 
 use std::sync::Arc;
 

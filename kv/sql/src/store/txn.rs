@@ -10,13 +10,15 @@
 //! ```
 //!
 //! So it acts on the newest committed rows, as in MySQL. A statement that names its rows by their primary keys needs no
-//! timestamp: the request for a lock returns the row. It takes one as soon as it reads anything else.
+//! timestamp: the request for a lock returns the row. It takes one as soon as it reads anything that earlier locks have not
+//! [`settled`].
 //!
 //! Optimistic and serializable transactions never leave their
 //! snapshot, and fail instead.
 
 mod group;
 mod locks;
+mod settled;
 
 use std::collections::BTreeMap;
 use std::mem::take;
@@ -42,6 +44,7 @@ use crate::codec::range::KeyRange;
 use crate::error::{Cause, Error, Result, bail, error};
 
 pub(super) use group::Group;
+use settled::Settled;
 
 /// Maximum number of locks that the client's transaction remembers, and that one call takes beyond them.
 const LOCKS_MAX: usize = 4096;
@@ -119,7 +122,7 @@ pub(crate) struct Txn {
     recorded_bytes: usize,
     /// The keys that the running statement will lock; `None` if it only reads.
     wanted: Option<Buffer>,
-    /// Whether the running statement has locked a row that is newer than its snapshot.
+    /// Whether the running statement has met a row that is newer than its other reads.
     is_outrun: bool,
     /// Number of successive runs in which the statement has locked many rows, and found some changed but none gone.
     long_runs: usize,
@@ -139,8 +142,7 @@ pub(crate) struct Txn {
     further_locks: Buffer,
     /// Memory of the locks of small statements that it remembers beyond [`LOCKS_MAX`].
     surplus_lock_bytes: usize,
-    /// The committed values of some locked rows, and their bytes.
-    locked: (HashMap<Bytes, Option<Bytes>>, usize),
+    settled: Settled,
     /// Values that the running statement has fetched in advance.
     prefetched: HashMap<Bytes, Option<Bytes>>,
     /// The definitions under which it has written.
@@ -172,7 +174,7 @@ impl Txn {
         Txn::new(store, options, Timestamp::default())
     }
 
-    /// Returns a transaction without a timestamp, which can get a single key and nothing else.
+    /// Returns a transaction without a timestamp, which can get a single row by a unique key, and nothing else.
     pub(crate) fn latest(store: &Arc<Store>, options: TxnOptions) -> Txn {
         let options = TxnOptions { isolation: Isolation::default(), ..options };
         Txn::new(store, options, ReadPoint::LATEST)
@@ -201,13 +203,24 @@ impl Txn {
             remembered_locks: 0,
             further_locks: buffer(),
             surplus_lock_bytes: 0,
-            locked: Default::default(),
+            settled: Settled::default(),
             prefetched: HashMap::new(),
             tables: BTreeMap::new(),
             changes: BTreeMap::new(),
             requests: 0,
             options,
         }
+    }
+
+    /// Records that a row is gone, or has lost the index entry that led to it.
+    pub(crate) fn miss_row(&mut self) {
+        // In a snapshot, only the transaction's own write can be the cause.
+        self.is_outrun |= self.read_ts == ReadPoint::LATEST;
+    }
+
+    /// Whether a row has changed between the reads of a [transaction without a timestamp](Txn::latest).
+    pub(crate) fn is_outrun(&self) -> bool {
+        self.is_outrun
     }
 
     pub(crate) fn has_started(&self) -> bool {
@@ -268,8 +281,13 @@ impl Txn {
                 result => stands().and_then(|stands: bool| stands.then_some(result).transpose()),
             };
             match result {
-                Ok(Some(value)) => return Ok(value),
+                Ok(Some(value)) => {
+                    let inner = self.inner.as_ref().expect("the transaction has not ended");
+                    self.settled.confirm(|key| inner.has_locked(key));
+                    return Ok(value);
+                }
                 failed => {
+                    self.settled.discard();
                     self.undo_to(mark);
                     failed?;
                 }
@@ -387,23 +405,32 @@ impl Txn {
         self.get_with(keys, Txn::fetch)
     }
 
-    /// The same for keys that the statement is going to lock, whatever their values are.
-    pub(crate) fn get_to_lock(&mut self, keys: &[Bytes]) -> Result<Vec<Option<Bytes>>> {
+    /// The same for keys that the statement is going to lock, whatever their values are. With `is_guarded`, it is also going
+    /// to [withdraw](Txn::withdraw) those that exist.
+    pub(crate) fn get_to_lock(
+        &mut self,
+        keys: &[Bytes],
+        is_guarded: bool,
+    ) -> Result<Vec<Option<Bytes>>> {
         keys.iter().try_for_each(|key| self.claim(key))?;
         self.get_with(keys, |txn, keys| {
             let fits = txn.remembered_locks + keys.len() <= LOCKS_MAX;
             match txn.is_timeless && fits && keys.iter().all(|it| key::is_row_key(it)) {
-                true => txn.fetch_by_locks(keys),
+                true => txn.fetch_by_locks(keys, is_guarded),
                 false => txn.fetch(keys),
             }
         })
     }
 
-    /// Reads at once the keys that a writing statement is about to claim one by one.
-    pub(crate) fn prefetch(&mut self, keys: Vec<Bytes>) -> Result<()> {
+    /// Reads at once the keys that a writing statement is about to claim one by one, and others that it only reads.
+    pub(crate) fn prefetch(&mut self, claims: Vec<Bytes>, others: Vec<Bytes>) -> Result<()> {
         self.prefetched.clear();
-        let values = self.get_to_lock(&keys)?;
-        self.prefetched = keys.into_iter().zip(values).collect();
+        if !others.is_empty() {
+            claims.iter().try_for_each(|key| self.claim(key))?;
+            return self.prefetch_more([claims, others].concat());
+        }
+        let values = self.get_to_lock(&claims, false)?;
+        self.prefetched = claims.into_iter().zip(values).collect();
         Ok(())
     }
 
@@ -533,7 +560,7 @@ impl Txn {
     ) -> Result<Vec<Option<Bytes>>> {
         let (mut values, mut missing) = (Vec::with_capacity(keys.len()), Vec::new());
         for key in keys {
-            let locked = || self.wanted.as_ref().and(self.locked.0.get(key));
+            let locked = || self.wanted.as_ref().and_then(|_| self.settled.row(key));
             let shared =
                 || self.sharing.as_ref().filter(|_| !self.is_timeless)?.read(key, self.read_ts);
             let read = || self.prefetched.get(key).or_else(locked).or_else(shared).cloned();
@@ -555,6 +582,9 @@ impl Txn {
         let ts = self.snapshot()?;
         let values = self.fetch_at(keys, ts)?;
         self.sharing.iter_mut().for_each(|it| it.remember(keys, &values, ts));
+        if self.wanted.is_some() && self.follows_commits() {
+            self.settled.note_read(keys, &values);
+        }
         Ok(values)
     }
 

@@ -9,8 +9,8 @@ use sql::Options;
 
 use crate::cluster::{Event, Stores, connect, execute, on_thread, run};
 
-#[test]
-fn common_statements_take_the_short_way() {
+/// Runs scripts after a schema, and compares the requests of each with the expected ones.
+fn assert_requests(schema: &str, scripts: &[(&str, &str)]) {
     let sent = Arc::new(Mutex::new(Vec::new()));
     let log = sent.clone();
     let mut session = connect(&Stores::new(100).server(Options::default(), move |event| {
@@ -18,20 +18,26 @@ fn common_statements_take_the_short_way() {
             Event::Send(Request::Scheduler(_)) => "timestamp",
             Event::Send(Request::TxnRead(_)) => "read",
             Event::Send(Request::TxnWrite(Write::PessimisticLock(it))) if !it.takes_newest => {
-                "lock"
+                if it.for_update_ts == it.start_ts { "lock" } else { "late-lock" }
             }
             Event::Send(Request::TxnWrite(Write::Prewrite(_))) => "prewrite",
             _ => "other",
         });
         true
     }));
-    execute(
-        &mut session,
-        "CREATE TABLE t (id INT PRIMARY KEY, k INT, KEY (k)); INSERT INTO t VALUES (1, 1), (2, 2); \
-         CREATE TABLE log (k INT, KEY (k)); INSERT INTO log VALUES (0)",
-    )
-    .unwrap();
-    for (script, expected) in [
+    execute(&mut session, schema).unwrap();
+    for (script, expected) in scripts {
+        sent.lock().clear();
+        execute(&mut session, script).unwrap();
+        assert_eq!(sent.lock().join(" "), *expected, "{script}");
+    }
+}
+
+#[test]
+fn common_statements_take_the_short_way() {
+    let schema = "CREATE TABLE t (id INT PRIMARY KEY, k INT, KEY (k)); INSERT INTO t VALUES (1, 1), (2, 2); \
+                  CREATE TABLE log (k INT, KEY (k)); INSERT INTO log VALUES (0)";
+    let scripts = [
         ("SELECT k FROM t WHERE id = 1", "read"),
         ("SELECT k FROM t WHERE id IN (1, 2)", "timestamp read"),
         ("SELECT (SELECT k FROM t WHERE id = 2) FROM t WHERE id = 1", "timestamp read read"),
@@ -56,11 +62,84 @@ fn common_statements_take_the_short_way() {
              INSERT INTO log VALUES (3); SELECT k FROM t WHERE id = 2; COMMIT",
             "read timestamp read timestamp prewrite",
         ),
-    ] {
-        sent.lock().clear();
-        execute(&mut session, script).unwrap();
-        assert_eq!(sent.lock().join(" "), expected, "{script}");
-    }
+    ];
+    assert_requests(schema, &scripts);
+}
+
+#[test]
+fn statements_on_related_tables_take_one_read_and_one_lock() {
+    let schema = "CREATE TABLE users (id INT PRIMARY KEY, email VARCHAR(9) UNIQUE, n INT); \
+        CREATE TABLE orders (id INT AUTO_INCREMENT PRIMARY KEY, user INT, FOREIGN KEY (user) REFERENCES users (id)); \
+        CREATE TABLE items (o INT, n INT, user INT, PRIMARY KEY (o, n), \
+            FOREIGN KEY (o) REFERENCES orders (id), FOREIGN KEY (user) REFERENCES users (id)); \
+        INSERT INTO users VALUES (1, 'a', 0), (2, 'b', 0); INSERT INTO orders (user) VALUES (1)";
+    let scripts = [
+        ("SELECT n FROM users WHERE email = 'a'", "read read"),
+        ("SELECT id FROM users WHERE email = 'a'", "read"),
+        ("INSERT INTO orders (user) VALUES (1)", "timestamp read prewrite"),
+        ("BEGIN; INSERT INTO orders (user) VALUES (1)", "timestamp read lock"),
+        // The order is its own, and it has relied on the user before.
+        ("INSERT INTO items VALUES (3, 1, 1)", "lock"),
+        ("INSERT INTO items VALUES (3, 2, 2)", "timestamp read lock"),
+        ("INSERT INTO items VALUES (3, 3, 2), (3, 4, 1), (3, 5, 1)", "lock"),
+        ("SELECT SUM(user) FROM items WHERE o = 3", "timestamp read"),
+        ("COMMIT", "timestamp prewrite"),
+        ("BEGIN; SELECT n FROM users WHERE id = 1 FOR UPDATE", "timestamp lock"),
+        ("SELECT n FROM users WHERE email = 'b' FOR UPDATE", "timestamp read read lock"),
+        ("UPDATE users SET n = 1 WHERE id = 2", ""),
+        ("INSERT INTO users VALUES (3, 'c', 0)", "timestamp read lock"),
+        ("COMMIT", "timestamp prewrite"),
+    ];
+    assert_requests(schema, &scripts);
+}
+
+/// The name passes to another row after its entry has been read.
+#[test]
+fn a_select_without_a_timestamp_finds_a_unique_value_that_moves() {
+    let (stores, reads_left) = (Stores::new(100), Arc::new(Mutex::new(None)));
+    let (other, trigger) = (stores.server(Options::default(), |_| true), reads_left.clone());
+    let mut session = connect(&stores.server(Options::default(), move |_| {
+        let mut left = trigger.lock();
+        if *left == Some(0) {
+            let moves = "BEGIN; UPDATE t SET name = NULL WHERE id = 1; UPDATE t SET name = 7 WHERE id = 2; COMMIT";
+            on_thread(|| execute(&mut connect(&other), moves).unwrap());
+        }
+        *left = left.and_then(|it: u32| it.checked_sub(1));
+        true
+    }));
+    let schema = "CREATE TABLE t (id INT PRIMARY KEY, name INT UNIQUE, v INT); \
+                  INSERT INTO t VALUES (1, 7, 10), (2, NULL, 20)";
+    execute(&mut session, schema).unwrap();
+    *reads_left.lock() = Some(1);
+    assert_eq!(run(&mut session, "SELECT v FROM t WHERE name = 7"), "20");
+}
+
+#[test]
+fn a_statement_acts_on_the_newest_version_of_a_row_that_an_earlier_one_has_only_read() {
+    let stores = Stores::new(100);
+    let (mut session, mut other) = (stores.connect(), stores.connect());
+    let script = "CREATE TABLE t (id INT PRIMARY KEY, v INT); INSERT INTO t VALUES (1, 1), (2, 2); \
+        CREATE TABLE u (v INT); BEGIN; INSERT INTO u SELECT v FROM t WHERE id = 1";
+    execute(&mut session, script).unwrap();
+    execute(&mut other, "UPDATE t SET v = 10").unwrap();
+    let script = "UPDATE t SET v = v + 1 WHERE id = 1; COMMIT; SELECT v FROM t WHERE id = 1";
+    assert_eq!(run(&mut session, script), "11");
+}
+
+#[test]
+fn a_long_range_is_reduced_in_the_stores_beside_many_own_writes() {
+    let stores = Stores::new(1000);
+    let mut session = stores.connect();
+    let rows: Vec<String> = (0..3000).map(|id| format!("({id}, 1)")).collect();
+    let script = format!(
+        "CREATE TABLE t (id INT PRIMARY KEY, v INT); INSERT INTO t VALUES {}; \
+         BEGIN; UPDATE t SET v = 2 WHERE id % 150 = 0",
+        rows.join(",")
+    );
+    execute(&mut session, &script).unwrap();
+    stores.take_scanned();
+    assert_eq!(run(&mut session, "SELECT SUM(v), COUNT(*) FROM t"), "3020 | 3000");
+    assert!(stores.take_scanned() < 300);
 }
 
 #[test]

@@ -11,6 +11,7 @@ use sql::{Options, Session};
 use crate::cluster::{Event, LOCK_TTL_MS, Stores, connect, execute, on_thread, run};
 
 const ORPHANS: &str = "SELECT COUNT(*) FROM c WHERE p NOT IN (SELECT id FROM p)";
+const NO_PARENT: &str = "Cannot add or update a child row";
 
 /// The ways to run a statement, which stands for `{}`.
 const MODES: [&str; 4] = [
@@ -81,6 +82,63 @@ fn no_interleaving_of_a_new_child_and_the_removal_of_its_parent_leaves_an_orphan
             assert_eq!(winners, [true; 2], "{first}, and {second}");
         }
     }
+}
+
+#[test]
+fn a_transaction_looks_again_for_a_parent_that_it_has_not_locked() {
+    for (first, other) in [
+        // Its statement fails before it takes its locks.
+        ("INSERT INTO c VALUES (3, 1), (2, 1)", "DELETE FROM p WHERE id = 1"),
+        ("DELETE FROM p WHERE id = 1", "DO 0"),
+        ("INSERT INTO c VALUES (3, 1); DELETE FROM c; DELETE FROM p", "DO 0"),
+    ] {
+        let (stores, mut session) = family(", FOREIGN KEY (p) REFERENCES p (id)");
+        run(&mut session, &format!("BEGIN; {first}"));
+        execute(&mut session, "INSERT INTO c VALUES (9, NULL)").unwrap();
+        execute(&mut stores.connect(), other).unwrap();
+        let result = run(&mut session, "INSERT INTO c VALUES (4, 1)");
+        assert!(result.contains(NO_PARENT), "{first}: {result}");
+    }
+}
+
+#[test]
+fn a_parent_that_a_savepoint_has_undone_gets_no_children() {
+    let (_, mut session) = family(", FOREIGN KEY (p) REFERENCES p (id)");
+    // The transaction cannot remember that the last of these was absent.
+    let many = "INSERT INTO p WITH RECURSIVE n (i) AS (SELECT 100 UNION ALL SELECT i - 1 FROM n WHERE i > 5) \
+                SELECT i FROM n, p WHERE id = 1";
+    for born in ["INSERT INTO p VALUES (5)", many] {
+        let script =
+            format!("BEGIN; SAVEPOINT s; {born}; INSERT INTO c VALUES (5, 5); ROLLBACK TO s");
+        execute(&mut session, &script).unwrap();
+        let result = run(&mut session, "INSERT INTO c VALUES (6, 5)");
+        assert!(result.contains(NO_PARENT), "{born}: {result}");
+    }
+}
+
+/// The lock of the row alone would not show the child to an older snapshot.
+#[test]
+fn a_child_takes_a_guard_of_a_parent_that_its_transaction_has_only_locked() {
+    let (stores, mut session) = family(", FOREIGN KEY (p) REFERENCES p (id)");
+    let mut old = stores.connect();
+    execute(&mut old, "BEGIN OPTIMISTIC").unwrap();
+    let script = "BEGIN; UPDATE p SET id = 1 WHERE id = 1; INSERT INTO c VALUES (1, 1); COMMIT";
+    execute(&mut session, script).unwrap();
+    let removal = "SELECT id FROM p WHERE id = 1 FOR UPDATE; DELETE FROM p WHERE id = 1; COMMIT";
+    assert!(run(&mut old, removal).starts_with("error 1213"));
+}
+
+#[test]
+fn a_locking_read_that_fails_keeps_no_child_out() {
+    let (stores, mut session) = family(", FOREIGN KEY (p) REFERENCES p (id)");
+    let (mut holder, mut other) = (stores.connect(), stores.connect());
+    execute(&mut holder, "BEGIN; UPDATE p SET id = 1 WHERE id = 1").unwrap();
+    for (clause, error) in [("NOWAIT", "error 3572"), ("", "error 1205")] {
+        let select = format!("BEGIN; SELECT id FROM p WHERE id = 1 FOR UPDATE {clause}");
+        assert!(run(&mut session, &select).starts_with(error), "{clause}");
+        assert_eq!(stores.locks(), 1, "{clause}");
+    }
+    assert_eq!(run(&mut other, "INSERT INTO c VALUES (1, 1)"), "1 affected");
 }
 
 #[test]

@@ -8,19 +8,18 @@ use client::Timestamp;
 use super::{LOCKS_MAX, LONG_RUN_ROWS, LONG_RUNS_MAX, Txn, changed};
 use crate::codec::key;
 use crate::error::{Kind, Result};
-use crate::store::buffer::{Buffer, ENTRY_BYTES, Entry};
+use crate::store::buffer::{Buffer, Entry};
 use crate::store::commit::all_keys;
 use crate::store::guard::STRIPES;
 use crate::store::turns::Held;
 
-/// Maximum bytes of the locked rows that are remembered for later statements.
-const LOCKED_BYTES_MAX: usize = 64 << 10;
-
 /// Maximum number of keys that the client locks in one request.
 const REQUEST_KEYS: usize = 1024;
 
-/// Maximum number of keys of a request that is remembered beyond [`LOCKS_MAX`], and the memory of all of them.
+/// Maximum number of keys of a small request, which a leader can grant from memory.
 const SMALL_KEYS_MAX: usize = 64;
+
+/// Maximum memory of the locks of small requests that are remembered beyond [`LOCKS_MAX`].
 const SURPLUS_BYTES_MAX: usize = 16 << 20;
 
 /// Approximate memory of a remembered lock, beside its key.
@@ -33,16 +32,37 @@ const CHECKED_ROWS: usize = 64;
 const PICKS_MAX: usize = 256;
 
 impl Txn {
-    /// Keeps other transactions from removing a row key or a unique entry, to which this one refers.
-    pub(crate) fn rely_on(&mut self, key: &[u8]) -> Result<()> {
+    /// Looks for a row key or a unique entry to which this transaction refers, and keeps others from removing it. Returns
+    /// whether it exists.
+    pub(crate) fn rely_on(&mut self, key: &Bytes) -> Result<bool> {
+        let is_own = self.buffer.get(key)?.is_some();
+        if !is_own && self.settled.has_parent(key) {
+            return Ok(true);
+        }
+        if self.get(key)?.is_none() {
+            return Ok(false);
+        }
+        // Nobody else sees a row that it has inserted.
+        if self.settled.row(key) == Some(&None) {
+            return Ok(true);
+        }
+        if !is_own && self.follows_commits() {
+            self.settled.note_parent(key);
+        }
         let stripe =
             self.stripe.get_or_insert_with(|| self.store.stripes.take(self.read_ts.0)).number;
-        self.lock(key::guard(key, stripe).into())
+        self.lock(key::guard(key, stripe).into()).map(|()| true)
+    }
+
+    /// Whether [`Txn::rely_on`] would have to read a key from the stores.
+    pub(crate) fn lacks_parent(&mut self, key: &Bytes) -> Result<bool> {
+        let is_settled = self.settled.has_parent(key) || self.settled.row(key).is_some();
+        Ok(!is_settled && self.buffer.get(key)?.is_none())
     }
 
     /// Waits at the end of the statement for all transactions that [rely on](Txn::rely_on) a key, and keeps others out.
     pub(crate) fn withdraw(&mut self, key: &[u8]) -> Result<()> {
-        (0..STRIPES).try_for_each(|stripe| self.lock(key::guard(key, stripe).into()))
+        guards(key).try_for_each(|it| self.lock(it))
     }
 
     /// Records that a key to which a row refers is absent. As in InnoDB, the statement then waits for a transaction that is
@@ -99,40 +119,60 @@ impl Txn {
     pub(crate) fn lock(&mut self, key: Bytes) -> Result<()> {
         self.claim(&key)?;
         match &mut self.wanted {
-            Some(wanted) if !self.locked.0.contains_key(&key) => {
+            Some(wanted) if self.settled.row(&key).is_none() => {
                 wanted.insert(key, Entry::default())
             }
             _ => Ok(()),
         }
     }
 
-    /// Locks rows, in the order of their keys, and returns their newest values.
-    pub(super) fn fetch_by_locks(&mut self, keys: &[Bytes]) -> Result<Vec<Option<Bytes>>> {
-        let mut sorted = keys.to_vec();
-        sorted.sort();
+    /// Locks rows, in the order of their keys, and returns their newest values. With `is_guarded`, a small request takes their
+    /// guards along.
+    pub(super) fn fetch_by_locks(
+        &mut self,
+        keys: &[Bytes],
+        is_guarded: bool,
+    ) -> Result<Vec<Option<Bytes>>> {
+        let mut asked = keys.to_vec();
+        asked.sort();
+        if is_guarded && self.locks_together(keys.len() * usize::from(1 + STRIPES)) {
+            let all = keys.iter().flat_map(|it| guards(it));
+            asked.extend(all.filter(|it| !self.inner().has_locked(it)));
+        }
         // The rows may be newer than its timestamp.
         self.is_fresh = false;
         let inner = self.inner.as_mut().expect("the transaction has not ended");
         inner.limit_lock_wait(self.options.lock_wait);
         (self.remembered_locks, self.requests) =
-            (self.remembered_locks + keys.len(), self.requests + 1);
+            (self.remembered_locks + asked.len(), self.requests + 1);
         let values = self
             .options
             .interrupt
-            .block_on(&self.store.runtime, inner.batch_get_for_update(&sorted))??;
-        for (key, value) in sorted.iter().zip(&values) {
-            let bytes =
-                self.locked.1 + ENTRY_BYTES + key.len() + value.as_ref().map_or(0, Bytes::len);
-            if bytes <= LOCKED_BYTES_MAX {
-                self.locked.0.insert(key.clone(), value.clone());
-                self.locked.1 = bytes;
-            }
+            .block_on(&self.store.runtime, inner.batch_get_for_update(&asked))??;
+        let rows = &asked[..keys.len()];
+        for (key, value) in rows.iter().zip(&values) {
+            self.settled.add_row(key.clone(), value.clone());
         }
-        Ok(keys.iter().map(|key| values[sorted.partition_point(|it| it < key)].clone()).collect())
+        Ok(keys.iter().map(|key| values[rows.partition_point(|it| it < key)].clone()).collect())
+    }
+
+    /// Whether one request may ask for this many rows and other keys. The client then takes them in their order if it has to wait.
+    /// If it must not wait, it would keep the other keys of a row that it has failed to lock.
+    fn locks_together(&self, keys: usize) -> bool {
+        keys <= SMALL_KEYS_MAX && self.follows_commits() && !self.options.lock_wait.is_zero()
     }
 
     /// Locks the keys of a statement, whose run `is_whole` unless an error has ended it. Returns whether its result stands.
     pub(super) fn acquire(&mut self, mut wanted: Buffer, is_whole: bool) -> Result<bool> {
+        let mut rest = all_keys();
+        let first = wanted.page(&mut rest, false, SMALL_KEYS_MAX)?;
+        if rest.is_empty() && self.locks_together(first.len()) {
+            let mut keys: Vec<Bytes> =
+                first.into_keys().filter(|it| !self.inner().has_locked(it)).collect();
+            keys.sort_by_key(|it| !key::is_row_key(it));
+            self.long_runs = 0;
+            return self.lock_checked(&keys);
+        }
         // Rows come first. Otherwise two writers of one row could deadlock over its index entries.
         for wants_rows in [true, false] {
             let (mut rest, mut is_unchanged) = (all_keys(), true);
@@ -280,4 +320,8 @@ impl Txn {
             .interrupt
             .block_on(&self.store.runtime, inner.lock_many(&asked, since))??)
     }
+}
+
+fn guards(key: &[u8]) -> impl Iterator<Item = Bytes> {
+    (0..STRIPES).map(|stripe| key::guard(key, stripe).into())
 }
