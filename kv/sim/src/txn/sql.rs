@@ -1,7 +1,9 @@
-//! Workload of SQL servers: the lists and the bank of [`workload`](super::workload), as statements.
+//! Workload of SQL servers: the lists and the bank of [`workload`](super::workload), as statements, and [`families`].
 //!
 //! Each client is a SQL server with one session, and now and then with a crowd of them. Statements run in [fibers](sql::Fiber), so the world's events drive
 //! the planner, the executor and the commit as a runtime would.
+
+mod families;
 
 use std::pin::pin;
 use std::sync::{Arc, LazyLock, PoisonError};
@@ -108,7 +110,9 @@ impl Connection {
             let is_overtaken = MIGRATION.contains(&text)
                 && [Kind::DuplicateIndex, Kind::CannotDrop, Kind::TableRebuilt]
                     .contains(&error.kind);
-            assert!(explained.contains(&error.kind) || is_overtaken, "`{text}` fails: {error}");
+            let is_meant = text == families::TAKE_OVER && error.kind == Kind::CannotDrop;
+            let is_explained = explained.contains(&error.kind) || is_overtaken || is_meant;
+            assert!(is_explained, "`{text}` fails: {error}");
         }
         result
     }
@@ -172,13 +176,13 @@ impl SqlProgram {
             steps.push(self.balances(query).await?);
         }
         self.note(Outcome::Committed, steps);
-        Ok(())
+        self.check_families().await
     }
 
     async fn transact(&mut self) -> sql::Result<()> {
         self.begin();
         let id = self.random(ROWS);
-        let steps = match self.random(32) {
+        let steps = match self.random(40) {
             0 => {
                 // Nobody holds a safe point, so this also fails transactions that are still open.
                 let transactions = Transactions::new(self.program.cluster.clone());
@@ -200,7 +204,11 @@ impl SqlProgram {
                 Vec::new()
             }
             20..27 => return self.appends().await,
-            _ => return self.transfer().await,
+            27..32 => return self.transfer().await,
+            _ => {
+                self.tend_family().await?;
+                Vec::new()
+            }
         };
         self.note(Outcome::Committed, steps);
         Ok(())
@@ -275,10 +283,8 @@ impl SqlProgram {
 
     /// Reads some lists, and appends to some: in a snapshot, or under locks.
     async fn appends(&mut self) -> sql::Result<()> {
-        let locks = self.random(3) > 0;
-        let (begin, locking) =
-            if locks { ("BEGIN PESSIMISTIC", "FOR UPDATE") } else { ("BEGIN OPTIMISTIC", "") };
-        self.connection.query(begin).await?;
+        let locks = self.begin_either().await?;
+        let locking = if locks { "FOR UPDATE" } else { "" };
         let mut steps = Vec::new();
         for _ in 0..=self.random(4) {
             let id = self.random(ROWS);
@@ -297,8 +303,7 @@ impl SqlProgram {
     }
 
     async fn transfer(&mut self) -> sql::Result<()> {
-        let locks = self.random(3) > 0;
-        self.connection.query(if locks { "BEGIN PESSIMISTIC" } else { "BEGIN OPTIMISTIC" }).await?;
+        let locks = self.begin_either().await?;
         let amount = self.random(3);
         for sign in ['-', '+'] {
             let id = self.random(ROWS);
@@ -310,6 +315,13 @@ impl SqlProgram {
         // Under locks, this read takes the snapshot. An earlier one would miss transfers that the changed rows include.
         let steps = vec![self.balances(self.any_total()).await?];
         self.commit("COMMIT", steps, locks).await
+    }
+
+    /// Begins a transaction. Returns whether it is a pessimistic one.
+    async fn begin_either(&mut self) -> sql::Result<bool> {
+        let locks = self.random(3) > 0;
+        let begin = if locks { "BEGIN PESSIMISTIC" } else { "BEGIN OPTIMISTIC" };
+        self.connection.query(begin).await.map(|_| locks)
     }
 
     /// Pauses now and then, so that leaders change meanwhile.
@@ -397,6 +409,7 @@ async fn connect(cluster: Arc<dyn Cluster>) -> sql::Result<(Arc<Instance>, Conne
     for statement in SET_UP {
         connection.query(statement).await?;
     }
+    families::set_up(&mut connection).await?;
     Ok((instance, connection))
 }
 
