@@ -42,6 +42,15 @@ local patterns = {
     end
     db:query("COMMIT")
   end,
+  cart = function()
+    local user = any(100)
+    db:query("BEGIN")
+    db:query(string.format("INSERT INTO carts (user) VALUES (%d)", user))
+    for n = 1, 3 do
+      db:query(string.format("INSERT INTO items VALUES (LAST_INSERT_ID(), %d, %d)", n, user))
+    end
+    db:query("COMMIT")
+  end,
 }
 
 function thread_init()

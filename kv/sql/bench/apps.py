@@ -25,6 +25,9 @@ TABLES = [
     "orders (id INT PRIMARY KEY, user INT, status VARCHAR(9), total INT, note TEXT, KEY (user), KEY (status))",
     "counters (id INT PRIMARY KEY, name VARCHAR(9) UNIQUE, n BIGINT)",
     "children (id BIGINT AUTO_INCREMENT PRIMARY KEY, parent INT, FOREIGN KEY (parent) REFERENCES counters (id))",
+    "carts (id BIGINT AUTO_INCREMENT PRIMARY KEY, user INT, FOREIGN KEY (user) REFERENCES users (id))",
+    "items (cart BIGINT, n INT, user INT, PRIMARY KEY (cart, n), FOREIGN KEY (cart) REFERENCES carts (id), "
+    "FOREIGN KEY (user) REFERENCES users (id))",
     "jobs (id BIGINT AUTO_INCREMENT PRIMARY KEY, state INT, KEY (state, id))",
 ]
 QUERIES = {
@@ -49,7 +52,7 @@ QUERIES = {
     "a join within an OR": "SELECT COUNT(*) FROM users u, orders WHERE user = u.id AND org = 1 AND total < 9 "
     "OR user = u.id AND org = 2 AND total > 990",
 }
-PATTERNS = ["counter", "upsert", "for_update", "transfer", "children", "queue"]
+PATTERNS = ["counter", "upsert", "for_update", "transfer", "children", "queue", "cart"]
 MIGRATION = [
     "CREATE TABLE notes (id INT PRIMARY KEY, user INT, FOREIGN KEY (user) REFERENCES users (id))",
     "ALTER TABLE notes ADD title VARCHAR(80)",
