@@ -108,8 +108,9 @@ fn a_parent_that_a_savepoint_has_undone_gets_no_children() {
     let many = "INSERT INTO p WITH RECURSIVE n (i) AS (SELECT 100 UNION ALL SELECT i - 1 FROM n WHERE i > 5) \
                 SELECT i FROM n, p WHERE id = 1";
     for born in ["INSERT INTO p VALUES (5)", many] {
-        let script =
-            format!("BEGIN; SAVEPOINT s; {born}; INSERT INTO c VALUES (5, 5); ROLLBACK TO s");
+        let script = format!(
+            "BEGIN; DELETE FROM c; SAVEPOINT s; {born}; INSERT INTO c VALUES (5, 5); ROLLBACK TO s"
+        );
         execute(&mut session, &script).unwrap();
         let result = run(&mut session, "INSERT INTO c VALUES (6, 5)");
         assert!(result.contains(NO_PARENT), "{born}: {result}");
