@@ -95,7 +95,7 @@ impl<'a> Executor<'a> {
             (pages, rows) = (pages + 1, rows + pairs.len());
             // Its subqueries may have run by now, or it is long enough to leave out more of the transaction's writes.
             let may_improve = match scan.pushed.pending.is_empty() {
-                true => pages == 1 && is_reduced(scan),
+                true => pages == 1 && is_reduced(scan) && self.txn()?.has_written(&span)?,
                 false => pages.is_power_of_two(),
             };
             if may_improve && cursor.has_more() {

@@ -56,6 +56,8 @@ pub(crate) struct Cursor {
     /// Whether a request may cover several lanes.
     bundles: bool,
     leaves_out_writes: bool,
+    /// Whether it has returned a page.
+    has_read: bool,
     /// Number of requests so far.
     requests: u64,
 }
@@ -93,6 +95,7 @@ impl Cursor {
             program: None,
             bundles: false,
             leaves_out_writes: false,
+            has_read: false,
             requests: 0,
         }
     }
@@ -108,7 +111,7 @@ impl Cursor {
         if self.leaves_out_writes || self.lanes.iter().any(has_read_ahead) {
             return Ok(self.leaves_out_writes);
         }
-        let may_be_short = self.lanes.len() == 1 && !self.lanes[0].has_begun;
+        let may_be_short = !self.has_several_ranges() && !self.has_read;
         let limit = if may_be_short { LEFT_OUT_EARLY_MAX } else { LEFT_OUT_MAX };
         let (mut lanes, mut count) = (VecDeque::new(), 0);
         for lane in &self.lanes {
@@ -182,6 +185,7 @@ impl Cursor {
         }
         (self.page_size, self.patience) =
             (PAGE_MAX.min(self.page_size * 4), self.patience.saturating_sub(1));
+        self.has_read = true;
         // Small pages that are there already are joined, so that an index's rows are fetched together.
         let mut pairs = self.take_page(txn)?;
         while pairs.len() < BATCH_KEYS && self.has_page() {

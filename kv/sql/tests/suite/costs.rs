@@ -137,9 +137,13 @@ fn a_long_range_is_reduced_in_the_stores_beside_many_own_writes() {
         rows.join(",")
     );
     execute(&mut session, &script).unwrap();
-    stores.take_scanned();
-    assert_eq!(run(&mut session, "SELECT SUM(v), COUNT(*) FROM t"), "3020 | 3000");
-    assert!(stores.take_scanned() < 300);
+    // In small regions, the first page ends with its region.
+    for region_keys in [10_000, 100] {
+        stores.split(region_keys);
+        stores.take_scanned();
+        assert_eq!(run(&mut session, "SELECT SUM(v), COUNT(*) FROM t"), "3020 | 3000");
+        assert!(stores.take_scanned() < 300, "{region_keys}");
+    }
 }
 
 #[test]
