@@ -26,8 +26,8 @@ TABLES = [
     "counters (id INT PRIMARY KEY, name VARCHAR(9) UNIQUE, n BIGINT)",
     "children (id BIGINT AUTO_INCREMENT PRIMARY KEY, parent INT, FOREIGN KEY (parent) REFERENCES counters (id))",
     "carts (id BIGINT AUTO_INCREMENT PRIMARY KEY, user INT, FOREIGN KEY (user) REFERENCES users (id))",
-    "items (cart BIGINT, n INT, user INT, PRIMARY KEY (cart, n), FOREIGN KEY (cart) REFERENCES carts (id), "
-    "FOREIGN KEY (user) REFERENCES users (id))",
+    ("items (cart BIGINT, n INT, user INT, PRIMARY KEY (cart, n), FOREIGN KEY (cart) REFERENCES carts (id), "
+     "FOREIGN KEY (user) REFERENCES users (id))"),
     "jobs (id BIGINT AUTO_INCREMENT PRIMARY KEY, state INT, KEY (state, id))",
 ]
 QUERIES = {
