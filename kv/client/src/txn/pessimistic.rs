@@ -180,8 +180,8 @@ impl Transaction {
         self.writes.get(key).is_some_and(|it| it.is_locked && !it.is_durable)
     }
 
-    /// Divides keys into requests. The other locks live as long as that of the primary is renewed, so it goes first unless all
-    /// are granted within moments. A request that cannot wait would keep some of them without it.
+    /// Divides keys into requests. Only the primary's lock is renewed, so the primary normally goes first. A small request for
+    /// memory locks includes it, unless that request must not wait: a refusal could leave the other keys locked without it.
     fn requests<'k>(&self, keys: &'k [Bytes]) -> impl Iterator<Item = &'k [Bytes]> + use<'k> {
         let is_quick = self.allows_memory_locks && keys.len() <= MEMORY_KEYS;
         let goes_first = self.primary.is_none() && (!is_quick || self.lock_wait.is_zero());

@@ -178,8 +178,8 @@ impl Session {
         }
     }
 
-    /// Runs a query without a timestamp, if it reads only one row and would take a snapshot of its own. The newest version
-    /// is as good, also of a row that a unique entry leads to, if the row still has that entry.
+    /// Runs a query without a timestamp, if it reads only one row and would take a snapshot of its own. It reads the
+    /// newest version instead. Returns `None` if the row has lost the unique entry by which it was found.
     fn get_latest(&mut self, data: &Data, request: Request<'_>) -> Result<Option<Outcome>> {
         self.begin_implicitly();
         if request.id.is_none() || self.txn.as_ref().is_some_and(|it| !it.reads_newest()) {

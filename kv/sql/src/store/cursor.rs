@@ -37,7 +37,7 @@ const BUNDLED_BYTES_MAX: usize = 64 << 10;
 /// Maximum number of the transaction's own writes at which requests are cut.
 const LEFT_OUT_MAX: usize = 32;
 
-/// The same for one range that may be short, so that a single merged page would cover it.
+/// The same limit before the first page of a single range. If the range is short, one merged page is cheaper.
 const LEFT_OUT_EARLY_MAX: usize = 3;
 
 /// Bytes of unread pages from which a lane waits for the consumer.

@@ -10,8 +10,8 @@
 //! ```
 //!
 //! So it acts on the newest committed rows, as in MySQL. A statement that names its rows by their primary keys needs no
-//! timestamp: the request for a lock returns the row. It takes one as soon as it reads anything that earlier locks have not
-//! [`settled`].
+//! timestamp: the request for a lock returns the row. It takes one as soon as it reads a key that is not
+//! [cached](settled).
 //!
 //! Optimistic and serializable transactions never leave their
 //! snapshot, and fail instead.

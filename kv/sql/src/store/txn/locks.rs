@@ -42,7 +42,7 @@ impl Txn {
         if self.get(key)?.is_none() {
             return Ok(false);
         }
-        // Nobody else sees a row that it has inserted.
+        // This transaction has inserted the row, so no other one can see or remove it.
         if self.settled.row(key) == Some(&None) {
             return Ok(true);
         }
@@ -156,8 +156,8 @@ impl Txn {
         Ok(keys.iter().map(|key| values[rows.partition_point(|it| it < key)].clone()).collect())
     }
 
-    /// Whether one request may ask for this many rows and other keys. The client then takes them in their order if it has to wait.
-    /// If it must not wait, it would keep the other keys of a row that it has failed to lock.
+    /// Whether one request may lock this many rows and other keys together. A request that must not wait may not: if a row were
+    /// refused, the other keys would stay locked.
     fn locks_together(&self, keys: usize) -> bool {
         keys <= SMALL_KEYS_MAX && self.follows_commits() && !self.options.lock_wait.is_zero()
     }

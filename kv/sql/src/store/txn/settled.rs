@@ -1,6 +1,6 @@
-//! What the locks of a transaction keep true until its end, so that later statements need no request for it: [`Settled`].
+//! Caches the rows and the parents that a transaction has locked, so that its later statements need not read them: [`Settled`].
 //!
-//! A lock that is lost makes the commit fail, so nothing that was concluded from it lasts.
+//! If a lock is lost, the cache may be stale, but then the commit fails.
 
 use bytes::Bytes;
 use foldhash::{HashMap, HashSet};
@@ -11,7 +11,7 @@ use crate::store::buffer::ENTRY_BYTES;
 /// Maximum memory of the rows and parents, in bytes.
 const BYTES_MAX: usize = 64 << 10;
 
-/// Maximum number of rows that a statement adds after it has read them. A large one would leave no room for others.
+/// Maximum number of rows, and of parents, that one statement notes. A large statement would otherwise fill the cache.
 const READS_MAX: usize = 64;
 
 #[derive(Default)]
