@@ -135,7 +135,8 @@ impl Txn {
     ) -> Result<Vec<Option<Bytes>>> {
         let mut asked = keys.to_vec();
         asked.sort();
-        if is_guarded && self.locks_together(keys.len() * usize::from(1 + STRIPES)) {
+        let is_small = keys.len() * usize::from(1 + STRIPES) <= SMALL_KEYS_MAX;
+        if is_guarded && is_small && self.locks_together() {
             let all = keys.iter().flat_map(|it| guards(it));
             asked.extend(all.filter(|it| !self.inner().has_locked(it)));
         }
@@ -156,22 +157,24 @@ impl Txn {
         Ok(keys.iter().map(|key| values[rows.partition_point(|it| it < key)].clone()).collect())
     }
 
-    /// Whether one request may lock this many rows and other keys together. A request that must not wait may not: if a row were
-    /// refused, the other keys would stay locked.
-    fn locks_together(&self, keys: usize) -> bool {
-        keys <= SMALL_KEYS_MAX && self.follows_commits() && !self.options.lock_wait.is_zero()
+    /// Whether a small request may lock rows together with other keys. One that must not wait may not: if a row were refused,
+    /// the other keys would stay locked.
+    fn locks_together(&self) -> bool {
+        self.follows_commits() && !self.options.lock_wait.is_zero()
     }
 
     /// Locks the keys of a statement, whose run `is_whole` unless an error has ended it. Returns whether its result stands.
     pub(super) fn acquire(&mut self, mut wanted: Buffer, is_whole: bool) -> Result<bool> {
-        let mut rest = all_keys();
-        let first = wanted.page(&mut rest, false, SMALL_KEYS_MAX)?;
-        if rest.is_empty() && self.locks_together(first.len()) {
-            let mut keys: Vec<Bytes> =
-                first.into_keys().filter(|it| !self.inner().has_locked(it)).collect();
-            keys.sort_by_key(|it| !key::is_row_key(it));
-            self.long_runs = 0;
-            return self.lock_checked(&keys);
+        if self.locks_together() {
+            let mut rest = all_keys();
+            let first = wanted.page(&mut rest, false, SMALL_KEYS_MAX)?;
+            if rest.is_empty() {
+                let mut keys: Vec<Bytes> =
+                    first.into_keys().filter(|it| !self.inner().has_locked(it)).collect();
+                keys.sort_by_key(|it| !key::is_row_key(it));
+                self.long_runs = 0;
+                return self.lock_checked(&keys);
+            }
         }
         // Rows come first. Otherwise two writers of one row could deadlock over its index entries.
         for wants_rows in [true, false] {
