@@ -16,7 +16,7 @@ use bytes::Bytes;
 use proto::monitor::{Query, Report};
 use proto::outcome::Time;
 use proto::peer::StoreId;
-use proto::scheduler::{Request, Response, StoreState, Timestamp};
+use proto::scheduler::{Config, Request, Response, StoreState, Timestamp};
 use rand::rngs::SmallRng;
 
 use crate::deadlocks::Waits;
@@ -120,6 +120,10 @@ impl Leadership {
 
     pub(crate) fn cluster(&self) -> u64 {
         self.saving.state().cluster
+    }
+
+    pub(crate) fn config(&self) -> &Config {
+        &self.saving.state().config
     }
 
     pub(crate) fn set_time(&mut self, now: Time) {

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use proto::monitor::{Query, Report};
 use proto::outcome::Time;
-use proto::scheduler::{Request, Timestamp};
+use proto::scheduler::{Config, Request, Timestamp};
 use rand::SeedableRng as _;
 use rand::rngs::SmallRng;
 
@@ -83,6 +83,12 @@ impl Scheduler {
     #[must_use]
     pub fn cluster(&self) -> Option<u64> {
         self.leadership.as_ref().map(|leadership| leadership.cluster())
+    }
+
+    /// Returns the configuration of the cluster while this scheduler leads.
+    #[must_use]
+    pub fn config(&self) -> Option<&Config> {
+        self.leadership.as_deref().map(Leadership::config)
     }
 
     /// Sets the time of the wall clock, which timestamps follow. It may jump in both directions.

@@ -14,6 +14,7 @@
 mod cluster;
 mod finishing;
 mod options;
+mod pace;
 mod release;
 mod requests;
 
@@ -165,6 +166,19 @@ impl Client {
     /// See [`Error`]. It can be repeated at any time.
     pub async fn collect_garbage(&self, safe_point: Timestamp) -> Result<Timestamp> {
         self.transactions().collect_garbage(safe_point).await
+    }
+
+    /// Does what [`Client::collect_garbage`] does, but pauses between its steps, so that other writes keep most of their rate.
+    /// If it has not finished within `time`, it does the rest at full speed.
+    ///
+    /// # Errors
+    /// See [`Error`]. It can be repeated at any time.
+    pub async fn collect_garbage_gently(
+        &self,
+        safe_point: Timestamp,
+        time: Duration,
+    ) -> Result<Timestamp> {
+        self.transactions().collect_garbage_gently(safe_point, time).await
     }
 
     /// Waits until the locks of its ended transactions are removed, or for as long as they would live. A program should do so

@@ -446,9 +446,10 @@ impl Host {
         }
         if let Some(collect) = ready.collect.filter(|_| !self.is_collecting) {
             self.is_collecting = true;
-            let options = self.client.clone();
-            self.work
-                .spawn(async move { Done::Collected(collect_garbage(collect, options).await) });
+            let period_ms = self.scheduler.lock().config().map_or(0, |it| it.gc_keep_ms);
+            let collection =
+                collect_garbage(collect, Duration::from_millis(period_ms), self.client.clone());
+            self.work.spawn(async move { Done::Collected(collection.await) });
         }
         for (tag, answer) in ready.answers {
             let Some(reply) = self.replies.remove(&tag) else { continue };
@@ -472,8 +473,12 @@ impl Host {
     }
 }
 
-/// Removes old versions, as a client of the stores.
-async fn collect_garbage(collect: Collect, options: client::Options) -> client::Result<Timestamp> {
+/// Removes old versions, as a client of the stores. It spares other writes for half of the period between two collections.
+async fn collect_garbage(
+    collect: Collect,
+    period: Duration,
+    options: client::Options,
+) -> client::Result<Timestamp> {
     let client = Client::connect(collect.stores.join(","), options).await?;
-    client.collect_garbage(collect.safe_point).await
+    client.collect_garbage_gently(collect.safe_point, period / 2).await
 }

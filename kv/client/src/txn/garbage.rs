@@ -2,6 +2,7 @@
 
 use std::ops::Range;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::time::Duration;
 
 use bytes::Bytes;
 use proto::ErrorCode;
@@ -10,14 +11,19 @@ use proto::txn::{KeyError, Read, ReadPoint, Response, Timestamp, Write};
 
 use super::lanes::Span;
 use super::locks::Patience;
+use super::pace::Pace;
 use super::requests::{LOCKS, Transactions, failed, unexpected};
 use crate::error::{Cause, Error, Result};
 
-/// Number of versions that one request looks at.
+/// Number of versions that one request looks at: at full speed, and at a gentle [`Pace`].
 const VERSIONS: u32 = 4096;
+const GENTLE_VERSIONS: u32 = 1024;
 
 /// Maximum number of keys that are destroyed at once. bitcask visits each of them, while other writes wait.
 const PIECE_KEYS: u32 = 32_768;
+
+/// Time for which the destruction of ranges pauses between its steps.
+const GENTLE_DESTRUCTION: Duration = Duration::from_mins(2);
 
 impl Transactions {
     /// See [`Client::collect_garbage`](crate::Client::collect_garbage).
@@ -25,16 +31,29 @@ impl Transactions {
     /// # Errors
     /// See [`Error`].
     pub async fn collect_garbage(&self, safe_point: Timestamp) -> Result<Timestamp> {
+        self.collect_garbage_gently(safe_point, Duration::ZERO).await
+    }
+
+    /// See [`Client::collect_garbage_gently`](crate::Client::collect_garbage_gently).
+    ///
+    /// # Errors
+    /// See [`Error`].
+    pub async fn collect_garbage_gently(
+        &self,
+        safe_point: Timestamp,
+        time: Duration,
+    ) -> Result<Timestamp> {
+        let pace = Pace::gentle_for(&*self.cluster, time);
         let service = ServiceSafePoint::COLLECTOR.to_owned();
         let held = ServiceSafePoint { service, safe_point, ttl_ms: u64::MAX };
         let safe_point = self.safe_point(Request::HoldSafePoint(held)).await?;
         self.resolve_all(safe_point).await?;
-        self.collect((Bytes::new(), None), safe_point).await.map(|()| safe_point)
+        self.collect((Bytes::new(), None), safe_point, pace).await.map(|()| safe_point)
     }
 
     /// Removes ranges of keys with all their versions, without writing a version for each. Each has a timestamp: no transaction
     /// that begins then or later may use its keys. Returns for each whether it is removed, which waits until the safe point has
-    /// reached its timestamp.
+    /// reached its timestamp. For its first two minutes it pauses between its steps, so that other writes get their turn.
     ///
     /// # Errors
     /// See [`Error`]. It needs the permissions of an administrator, and can be repeated at any time.
@@ -42,25 +61,26 @@ impl Transactions {
         let safe_point = self.safe_point(Request::SafePoints).await?;
         let due = || ranges.iter().filter(|(_, unused_since)| *unused_since <= safe_point);
         if let Some(latest) = due().map(|(_, unused_since)| *unused_since).max() {
+            let pace = Pace::gentle_for(&*self.cluster, GENTLE_DESTRUCTION);
             self.resolve_all(latest).await?;
             // From then on their regions refuse older transactions, which would otherwise find the keys absent.
             for (Range { start, end }, unused_since) in due() {
-                self.collect((start.clone(), Some(end.clone())), *unused_since).await?;
+                self.collect((start.clone(), Some(end.clone())), *unused_since, pace).await?;
             }
             // One of them may have committed its primary key there meanwhile.
             self.resolve_all(latest).await?;
             for (range, _) in due() {
-                self.destroy(range.clone()).await?;
+                self.destroy(range.clone(), pace).await?;
             }
         }
         Ok(ranges.iter().map(|(_, unused_since)| *unused_since <= safe_point).collect())
     }
 
-    async fn destroy(&self, Range { mut start, end }: Range<Bytes>) -> Result<()> {
+    async fn destroy(&self, Range { mut start, end }: Range<Bytes>, pace: Pace) -> Result<()> {
         while start < end {
             let next = self.end_of_piece(&start, &end).await?;
             let part = |start| Write::DestroyRange { start, end: Some(next.clone()) };
-            self.step_through(start, part).await?;
+            self.step_through(start, pace, part).await?;
             start = next;
         }
         Ok(())
@@ -93,12 +113,12 @@ impl Transactions {
 
     /// Removes the old versions of a range. The locks of all keys must be resolved first, since the records that decide their
     /// outcome may be among those.
-    async fn collect(&self, range: Span, safe_point: Timestamp) -> Result<()> {
+    async fn collect(&self, range: Span, safe_point: Timestamp, pace: Pace) -> Result<()> {
         let collect = |(start, end): Span| {
-            self.step_through(start, move |start| Write::CollectGarbage {
+            self.step_through(start, pace, move |start| Write::CollectGarbage {
                 start,
                 end: end.clone(),
-                limit: VERSIONS,
+                limit: if pace.is_gentle(&*self.cluster) { GENTLE_VERSIONS } else { VERSIONS },
                 safe_point,
             })
         };
@@ -106,10 +126,15 @@ impl Transactions {
     }
 
     /// Takes a step on a range again and again, each time from the key at which the last one has ended.
-    async fn step_through(&self, start: Bytes, part: impl Fn(Bytes) -> Write) -> Result<()> {
+    async fn step_through(
+        &self,
+        start: Bytes,
+        pace: Pace,
+        part: impl Fn(Bytes) -> Write,
+    ) -> Result<()> {
         let mut start = Some(start);
         while let Some(first) = start {
-            start = match self.step(part(first)).await? {
+            start = match pace.run(&*self.cluster, self.step(part(first))).await? {
                 Response::Next(next) => next,
                 Response::Failed(errors) => return Err(failed(errors)),
                 _ => return Err(unexpected()),
