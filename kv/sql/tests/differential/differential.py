@@ -2,8 +2,9 @@
 
 It compares rows as text, the numbers of errors, and after a change the affected rows and the tables; not warnings.
 A difference is "by plan" if MySQL gives our answer once its optimizer's shortcuts are off. It counts all the same.
-Both servers need a user root without a password, and MySQL the time zone UTC. The databases that it creates and drops
-are named differential_*. PYTHONPATH must name kv/sql/tests/interop.
+Both servers need a user root without a password, and MySQL the time zone UTC and its binary log, without which it also
+writes the rows that an UPDATE leaves as they are. The databases that it creates and drops are named differential_*.
+PYTHONPATH must name kv/sql/tests/interop.
 """
 
 import argparse

@@ -66,6 +66,9 @@ def control(rng: random.Random, state: State) -> str:
 def sessions(rng: random.Random, _: Describe) -> Iterator[Step]:
     for table in TABLES:
         columns = "id INT PRIMARY KEY, k INT, q INT, n INT, KEY (k), UNIQUE KEY (q)"
+        if table == "u" and rng.random() < 0.5:
+            actions = (f"ON {event} {rng.choice(('CASCADE', 'SET NULL', 'RESTRICT'))}" for event in ("DELETE", "UPDATE"))
+            columns += f", FOREIGN KEY (k) REFERENCES t ({rng.choice(('id', 'id', 'q'))}) {' '.join(actions)}"
         yield Step(sql(f"CREATE TABLE {table} ({columns})"), Effect.SCHEMA, (table,), is_setup=True)
         rows = ", ".join(row(rng) for _row in range(6))
         yield Step(sql(f"INSERT IGNORE INTO {table} VALUES {rows}"), Effect.ROWS, (table,), is_setup=True)
