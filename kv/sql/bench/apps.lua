@@ -33,6 +33,13 @@ local patterns = {
   children = function()
     db:query("INSERT INTO children (parent) VALUES (4)")
   end,
+  references = function()
+    db:query("BEGIN")
+    for _ = 1, 4 do
+      db:query(string.format("INSERT INTO children (parent) VALUES (%d)", 20 + any(20)))
+    end
+    db:query("COMMIT")
+  end,
   queue = function()
     db:query("INSERT INTO jobs (state) VALUES (0)")
     db:query("BEGIN")

@@ -52,7 +52,7 @@ QUERIES = {
     "a join within an OR": "SELECT COUNT(*) FROM users u, orders WHERE user = u.id AND org = 1 AND total < 9 "
     "OR user = u.id AND org = 2 AND total > 990",
 }
-PATTERNS = ["counter", "upsert", "for_update", "transfer", "children", "queue", "cart"]
+PATTERNS = ["counter", "upsert", "for_update", "transfer", "children", "references", "queue", "cart"]
 MIGRATION = [
     "CREATE TABLE notes (id INT PRIMARY KEY, user INT, FOREIGN KEY (user) REFERENCES users (id))",
     "ALTER TABLE notes ADD title VARCHAR(80)",

@@ -34,7 +34,7 @@ use proto::txn::ReadPoint;
 
 use super::buffer::{Buffer, ENTRY_BYTES, Entry};
 use super::commit::{Commit, EntryLocks, Outcome, all_keys};
-use super::guard::Stripe;
+use super::guard::OwnStripes;
 use super::schema::schema_changed;
 use super::turns::Held;
 use super::{Interrupt, LocalRows, Store};
@@ -135,8 +135,8 @@ pub(crate) struct Txn {
     sharing: Option<group::Sharing>,
     /// The rows that it has locked with `SKIP LOCKED`.
     picks: Option<Held<()>>,
-    /// Its choice among the [guards](super::guard) of a key.
-    stripe: Option<Stripe>,
+    /// Its choices among the [guards](super::guard) of keys.
+    stripes: Option<OwnStripes>,
     /// The number of locks that `inner` was asked to remember, and the keys of all others.
     remembered_locks: usize,
     further_locks: Buffer,
@@ -199,7 +199,7 @@ impl Txn {
             has_unchecked_locks: false,
             sharing: None,
             picks: None,
-            stripe: None,
+            stripes: None,
             remembered_locks: 0,
             further_locks: buffer(),
             surplus_lock_bytes: 0,

@@ -155,6 +155,28 @@ fn the_children_of_one_parent_do_not_wait_for_each_other() {
     assert_eq!(run(&mut other, "SELECT COUNT(*) FROM c WHERE p = 1"), "8");
 }
 
+/// Each parent has eight children in open transactions. A wait would end in a timeout here, and might be a deadlock elsewhere.
+#[test]
+fn many_transactions_that_refer_to_different_parents_do_not_wait_for_each_other() {
+    let (stores, mut other) = family(", FOREIGN KEY (p) REFERENCES p (id)");
+    let server = stores.server(Options::default(), |event| matches!(event, Event::Send(_)));
+    let parents: Vec<String> = (10..400).map(|id| format!("({id})")).collect();
+    execute(&mut other, &format!("INSERT INTO p VALUES {}", parents.join(","))).unwrap();
+    // The server does not note each key of this one. Those of the others are among its last.
+    let mut large = connect(&server);
+    execute(&mut large, "BEGIN; INSERT INTO c SELECT id + 1000, id FROM p ORDER BY id").unwrap();
+    let mut sessions: Vec<Session> = (0..28).map(|_| connect(&server)).collect();
+    for turn in 0..2 {
+        for (at, session) in sessions.iter_mut().enumerate() {
+            let (id, parent) = (100 + 2 * at + turn, 390 + (at + turn * 4) % 8);
+            let script = format!("SET autocommit = 0; INSERT INTO c VALUES ({id}, {parent})");
+            assert_eq!(run(session, &script), "1 affected", "session {at}, turn {turn}");
+        }
+    }
+    sessions.iter_mut().chain([&mut large]).for_each(|it| assert_eq!(run(it, "COMMIT"), ""));
+    assert_eq!(run(&mut other, "SELECT COUNT(*) FROM c WHERE p = 390"), "8");
+}
+
 #[test]
 fn a_key_that_is_added_while_a_parent_is_removed_holds_or_fails() {
     let (add, delete) =

@@ -27,7 +27,7 @@ use tokio::sync::oneshot;
 
 use super::{Isolation, Txn, TxnOptions, changed};
 use crate::error::{Kind, Result, error};
-use crate::store::guard::Stripe;
+use crate::store::guard::OwnStripes;
 use crate::store::turns::{Held, Ticket, Woken};
 use crate::store::{ATTEMPTS_MAX, Interrupt, Store};
 
@@ -109,8 +109,8 @@ struct Member<'a> {
     began: Option<Timestamp>,
     /// The turns that it keeps for its next attempt.
     held: Option<Turn>,
-    /// Its choice among guards, whose turn it may have waited for.
-    stripe: Option<Stripe>,
+    /// Its choices among guards, for whose turns it may have waited.
+    stripes: Option<OwnStripes>,
 }
 
 impl Store {
@@ -134,7 +134,7 @@ impl Store {
             waited: Duration::ZERO,
             began: None,
             held: None,
-            stripe: None,
+            stripes: None,
         };
         let mut group = member.host()?;
         loop {
@@ -216,7 +216,7 @@ impl Member<'_> {
         mut group: Box<Group>,
         body: impl FnMut(&mut Txn) -> Result<T>,
     ) -> Ran<T> {
-        group.txn.stripe = group.txn.stripe.take().or(self.stripe.take());
+        group.txn.stripes = group.txn.stripes.take().or(self.stripes.take());
         let sharing = group.sharing();
         sharing.claims_end = sharing.held.len() + CLAIMS_MAX;
         sharing.may_wait = self.waits_left > 0;
@@ -228,7 +228,7 @@ impl Member<'_> {
             Ran::Busy(_) | Ran::Evicted => is_host,
         };
         if is_over {
-            self.stripe = group.txn.stripe.take();
+            self.stripes = group.txn.stripes.take();
             self.held = group.txn.sharing.take().map(|it| it.held);
             group.members.drain(..).for_each(|it| drop(it.send(Err(changed()))));
             return ran;

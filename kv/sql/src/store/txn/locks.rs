@@ -50,7 +50,7 @@ impl Txn {
             self.settled.note_parent(key);
         }
         let stripe =
-            self.stripe.get_or_insert_with(|| self.store.stripes.take(self.read_ts.0)).number;
+            self.stripes.get_or_insert_with(|| self.store.stripes.take(self.read_ts.0)).of(key);
         self.lock(key::guard(key, stripe).into()).map(|()| true)
     }
 
