@@ -179,6 +179,27 @@ fn a_deadlock_with_the_next_holder_of_a_lock_is_found() {
 }
 
 #[test]
+fn waiters_for_a_first_lock_are_reported_only_once_their_queue_stands_still() {
+    let mut cluster = led();
+    let store = cluster.leader(1);
+    cluster.ask(store, lock(1, 0));
+    let waiters: Vec<u64> = (2..=20).map(|it| cluster.ask(store, lock(it, 60_000))).collect();
+    for holder in 1..=12 {
+        if holder == 5 {
+            cluster.waits.clear();
+        }
+        cluster.ask(store, unlock(holder));
+        cluster.ticks(3);
+    }
+    assert_eq!(cluster.waits, []);
+    cluster.victim = Some(Timestamp(20));
+    cluster.ticks(3);
+    let wait = txn::WaitFor { waiter: Timestamp(20), holder: Timestamp(13), key: KEY };
+    let deadlock = KeyError::Deadlock { key: KEY, cycle: vec![wait] };
+    assert_eq!(response(&cluster, waiters[18]), Some(txn::Response::Failed(vec![deadlock])));
+}
+
+#[test]
 fn a_waiter_that_holds_locks_learns_of_a_deadlock_without_a_tick() {
     let mut cluster = led();
     let store = cluster.leader(1);

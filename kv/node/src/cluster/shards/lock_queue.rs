@@ -65,7 +65,7 @@ struct Wait {
     /// The tick at which its job fails.
     deadline: u64,
     /// Whether the waiter asks for its primary key. Then it rarely holds a lock, so a deadlock is unlikely, and the
-    /// report can wait until the lock has had one holder across a tick. This keeps a hot key from flooding the scheduler.
+    /// report can wait until its line no longer [moves](Line::is_moving). This keeps a hot key from flooding the scheduler.
     is_first_lock: bool,
     /// Its tick in [`LockQueue::unreported`].
     report_at: Option<u64>,
@@ -196,7 +196,7 @@ impl<R> LockQueue<R> {
             let wait = self.waits.get_mut(&arrival).expect("a report ends with its wait");
             let line = self.lines.get_mut(&wait.key).expect("each wait is in a line");
             wait.report_at = None;
-            if wait.is_first_lock && line.has_changed_hands(ticks) {
+            if wait.is_first_lock && line.is_moving(ticks) {
                 self.report_later(arrival, ticks);
             } else if let Some(edge) = line.report((wait.waiter, arrival)) {
                 return Some((arrival, edge));

@@ -10,11 +10,16 @@ use crate::cluster::job::{Now, RoutedWrite};
 /// The transaction of a request, and the arrival of its job. The least one goes first.
 type Place = (Timestamp, u64);
 
+/// Most ticks for which a lock must keep its holder before its line counts as standing still.
+const STILL_TICKS_MAX: u64 = 5;
+
 #[derive(Debug)]
 pub(super) struct Line<R> {
     /// The last lock that was seen on the key, and the tick in which its holder was first seen.
     lock: LockInfo,
     held_since: u64,
+    /// How often the lock has passed to another transaction.
+    handovers: u64,
     queued: BTreeMap<Place, Boxed<R>>,
     /// The requests that are being executed again.
     executed: BTreeSet<Place>,
@@ -27,7 +32,7 @@ pub(super) struct Line<R> {
 impl<R> Line<R> {
     pub(super) fn new(lock: LockInfo, now: Now) -> Line<R> {
         let (queued, executed, paused, reported) = Default::default();
-        Line { lock, held_since: now.ticks, queued, executed, paused, reported }
+        Line { lock, held_since: now.ticks, handovers: 0, queued, executed, paused, reported }
     }
 
     pub(super) fn lock(&self) -> &LockInfo {
@@ -39,13 +44,14 @@ impl<R> Line<R> {
         if std::mem::replace(&mut self.lock, lock).start_ts == self.lock.start_ts {
             return BTreeSet::new();
         }
-        self.held_since = now.ticks;
+        (self.held_since, self.handovers) = (now.ticks, self.handovers + 1);
         self.paused.clear();
         std::mem::take(&mut self.reported)
     }
 
-    pub(super) fn has_changed_hands(&self, tick: u64) -> bool {
-        self.held_since >= tick
+    /// Whether the lock has changed hands lately. The more often it has done so, the longer its present holder is trusted.
+    pub(super) fn is_moving(&self, tick: u64) -> bool {
+        tick < self.held_since + self.handovers.clamp(1, STILL_TICKS_MAX)
     }
 
     /// Whether a new request of a transaction would have to wait behind others.
