@@ -110,7 +110,9 @@ impl Connection {
             let is_overtaken = MIGRATION.contains(&text)
                 && [Kind::DuplicateIndex, Kind::CannotDrop, Kind::TableRebuilt]
                     .contains(&error.kind);
-            let is_meant = text == families::TAKE_OVER && error.kind == Kind::CannotDrop;
+            // That index does not exist, and another server may finish the table first.
+            let is_meant = text == families::TAKE_OVER
+                && [Kind::CannotDrop, Kind::TableRebuilt].contains(&error.kind);
             let is_explained = explained.contains(&error.kind) || is_overtaken || is_meant;
             assert!(is_explained, "`{text}` fails: {error}");
         }
