@@ -110,10 +110,9 @@ impl Connection {
             let is_overtaken = MIGRATION.contains(&text)
                 && [Kind::DuplicateIndex, Kind::CannotDrop, Kind::TableRebuilt]
                     .contains(&error.kind);
-            // That index does not exist, and another server may finish the table first.
-            let is_meant = text == families::TAKE_OVER
-                && [Kind::CannotDrop, Kind::TableRebuilt].contains(&error.kind);
-            let is_explained = explained.contains(&error.kind) || is_overtaken || is_meant;
+            let is_explained = explained.contains(&error.kind)
+                || is_overtaken
+                || families::may_fail_with(text, error.kind);
             assert!(is_explained, "`{text}` fails: {error}");
         }
         result

@@ -19,7 +19,19 @@ const ORPHANS: &str = "SELECT * FROM children WHERE parent NOT IN (SELECT id FRO
 
 /// A new table with a foreign key is read only until its creator has finished, and a write would wait for that in real time. This
 /// change waits in the world's time, or finishes the work of a dead creator, and then fails.
-pub(super) const TAKE_OVER: &str = "DROP INDEX absent ON children";
+const TAKE_OVER: &str = "DROP INDEX absent ON children";
+
+const RENAME: &str = "UPDATE parents SET name";
+
+/// Whether a statement of this module handles an error that no fault explains by itself.
+pub(super) fn may_fail_with(statement: &str, kind: Kind) -> bool {
+    match kind {
+        // The index does not exist, and another server may finish the table first.
+        Kind::CannotDrop | Kind::TableRebuilt => statement == TAKE_OVER,
+        Kind::DuplicateEntry => statement.starts_with(RENAME),
+        _ => false,
+    }
+}
 
 /// Creates the tables, unless they exist.
 pub(super) async fn set_up(connection: &mut Connection) -> sql::Result<()> {
@@ -96,9 +108,15 @@ impl SqlProgram {
         let mut witness = self.another_session().await?;
         self.begin_either().await?;
         for (old, new) in [(0, 2), (1, 0), (2, 1)] {
-            self.connection
-                .query(&format!("UPDATE parents SET name = {new} WHERE name = {old}"))
-                .await?;
+            let rename = format!("{RENAME} = {new} WHERE name = {old}");
+            match self.connection.query(&rename).await {
+                // Another swap has come between two statements, which is possible only if a lock was lost.
+                Err(error) if error.kind == Kind::DuplicateEntry => {
+                    self.connection.query("COMMIT").await?;
+                    panic!("a transaction commits after `{rename}` has found a duplicate");
+                }
+                renamed => drop(renamed?),
+            }
         }
         let look_up = async {
             for name in [0, 1, 0, 1] {
