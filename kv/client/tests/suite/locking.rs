@@ -1,17 +1,17 @@
 //! Pessimistic locks on several keys, in two regions that meet at `m`.
 
-use std::future::pending;
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use bytes::Bytes;
-use proto::txn::{self, KeyError, PessimisticLock, WaitFor, Write};
+use proto::txn::{self, KeyError, WaitFor, Write};
 use proto::{Request, Response, scheduler};
 use tinykv_client::{Cluster, Error, Pending, Transaction, Transactions, TxnOptions};
 use tokio::time::{Instant, sleep_until, timeout};
 
 use crate::support::local_cluster::{Process, Stores};
+use crate::support::observed::Observed;
 
 async fn begin(txns: &Transactions) -> Transaction {
     txns.begin_with(TxnOptions::default()).await.unwrap()
@@ -64,57 +64,6 @@ async fn a_request_within_one_region_takes_its_first_keys_after_one_wait() {
         holder.rollback().await.unwrap();
     });
     locked.unwrap();
-}
-
-/// A client with a clock, which knows the regions. It records its waits and its requests for locks, and its scheduler can stall.
-struct Observed {
-    process: Arc<Process>,
-    begun: Instant,
-    waits: Mutex<Vec<WaitFor>>,
-    locks: Mutex<Vec<PessimisticLock>>,
-    is_stalled: AtomicBool,
-}
-
-impl Observed {
-    fn start() -> (Transactions, Transactions, Arc<Observed>) {
-        let ((others, process), (waits, locks, is_stalled)) =
-            (Stores::new().client(None), Default::default());
-        let observed =
-            Arc::new(Observed { process, begun: Instant::now(), waits, locks, is_stalled });
-        (others, Transactions::new(observed.clone()), observed)
-    }
-}
-
-impl Cluster for Observed {
-    fn send(&self, request: Request) -> Pending<'_, tinykv_client::Result<Response>> {
-        match &request {
-            Request::Scheduler(_) if self.is_stalled.load(Relaxed) => return Box::pin(pending()),
-            Request::Scheduler(scheduler::Request::Wait(wait)) => {
-                self.waits.lock().unwrap().push(wait.clone())
-            }
-            Request::TxnWrite(Write::PessimisticLock(lock)) => {
-                self.locks.lock().unwrap().push(lock.clone())
-            }
-            _ => {}
-        }
-        self.process.send(request)
-    }
-
-    fn sleep(&self, longest: Duration) -> Pending<'_, ()> {
-        self.process.sleep(longest)
-    }
-
-    fn spawn(&self, task: Pending<'static, ()>) {
-        self.process.spawn(task);
-    }
-
-    fn clock(&self) -> Option<Duration> {
-        Some(self.begun.elapsed())
-    }
-
-    fn region_bounds(&self, (start, end): (&[u8], &[u8]), _: bool, _: usize) -> Option<Vec<Bytes>> {
-        Some(keys("m").into_iter().filter(|it| start < &it[..] && &it[..] < end).collect())
-    }
 }
 
 #[tokio::test(start_paused = true)]

@@ -1,6 +1,6 @@
 //! Commits of all kinds, whose client may die at any step.
 
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use proto::txn::{CommitMode, Mutation, Op, PessimisticLock, Prewrite, Timestamp, Write};
@@ -9,6 +9,7 @@ use tinykv_client::{Cluster, CommitProtocol, Error, Pending, Transactions, TxnOp
 use tokio::time::{Instant, sleep_until, timeout};
 
 use crate::support::local_cluster::{Fault, Process, Stores};
+use crate::support::observed::Observed;
 
 const PROTOCOLS: [CommitProtocol; 3] =
     [CommitProtocol::OnePhase, CommitProtocol::Async, CommitProtocol::TwoPhase];
@@ -187,39 +188,6 @@ async fn the_regions_of_different_leaders_are_collected_side_by_side() {
     assert!(apart < together, "{apart:?} and {together:?} of virtual time");
 }
 
-/// A client with a clock, whose steps of garbage collection take 10 ms. It records when each begins, and its limit.
-struct Timed {
-    process: Arc<Process>,
-    begun: Instant,
-    steps: Mutex<Vec<(Duration, u32)>>,
-}
-
-impl Cluster for Timed {
-    fn send(&self, request: Request) -> Pending<'_, tinykv_client::Result<Response>> {
-        Box::pin(async move {
-            if let Request::TxnWrite(Write::CollectGarbage { start, limit, .. }) = &request
-                && start < &b"m"[..]
-            {
-                self.steps.lock().unwrap().push((self.begun.elapsed(), *limit));
-                sleep_until(Instant::now() + Duration::from_millis(9)).await;
-            }
-            self.process.send(request).await
-        })
-    }
-
-    fn sleep(&self, longest: Duration) -> Pending<'_, ()> {
-        self.process.sleep(longest)
-    }
-
-    fn spawn(&self, task: Pending<'static, ()>) {
-        self.process.spawn(task);
-    }
-
-    fn clock(&self) -> Option<Duration> {
-        Some(self.begun.elapsed())
-    }
-}
-
 #[tokio::test(start_paused = true)]
 async fn a_gentle_collection_pauses_between_small_steps_until_its_time_is_up() {
     let (writer, process) = Stores::new().client(None);
@@ -230,11 +198,11 @@ async fn a_gentle_collection_pauses_between_small_steps_until_its_time_is_up() {
         last_ts = txn.commit().await.unwrap();
         sleep_until(Instant::now() + Duration::from_secs(1)).await;
     }
-    let timed = Arc::new(Timed { process, begun: Instant::now(), steps: Mutex::default() });
-    let (txns, time) = (Transactions::new(timed.clone()), Duration::from_millis(120));
+    let observed = Observed::new(process);
+    let (txns, time) = (Transactions::new(observed.clone()), Duration::from_millis(120));
     txns.collect_garbage_gently(last_ts, time).await.unwrap();
 
-    let steps = std::mem::take(&mut *timed.steps.lock().unwrap());
+    let steps = std::mem::take(&mut *observed.collections.lock().unwrap());
     let (gentle, late) = steps.split_at(steps.partition_point(|(at, _)| *at < time));
     let gaps = |steps: &[(Duration, u32)]| {
         Vec::from_iter(steps.windows(2).map(|it| (it[1].0 - it[0].0).as_millis()))

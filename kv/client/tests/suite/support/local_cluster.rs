@@ -17,7 +17,7 @@ use tinykv_client::{Cause, Cluster, Error, Pending, Result, Transactions};
 use tokio::time::{Instant, sleep_until};
 
 /// Bytes before the first key of the second region.
-const BORDER: &[u8] = b"m";
+pub(super) const BORDER: &[u8] = b"m";
 
 /// Duration of a request.
 const LATENCY: Duration = Duration::from_millis(1);
