@@ -20,6 +20,7 @@
 //! same result. Either names keys of one region. See "Large-scale Incremental Processing Using Distributed
 //! Transactions and Notifications" (Percolator), and the design of TiKV, which names things alike.
 
+pub mod changes;
 mod error;
 pub mod keys;
 mod lock;

@@ -50,6 +50,7 @@ use proto::outcome::{Failure, RequestError, Response, Shortage, Time};
 use proto::peer::{RegionId, StoreId};
 use proto::store::StoreMessage;
 use proto::txn::Timestamp;
+use proto::txn::changes::Query;
 use raftstore::{Alarm, Answer, Metrics, RegionStatus, Store};
 
 use self::admin::Admin;
@@ -255,7 +256,7 @@ impl<R> Raft<R> {
         self.router.timestamp_reported(issued);
     }
 
-    pub(crate) fn request(&mut self, request: Request<R>) {
+    pub(crate) fn request(&mut self, request: Request<R>, query: Option<Box<Query>>) {
         let Request { op, region: named, may_redirect, deadline_ticks, reply } = request;
         let work = match op {
             _ if self.halted.is_some() => Err(Err(RequestError::Stopped)),
@@ -277,7 +278,7 @@ impl<R> Raft<R> {
             Ok(work) => self.router.request(
                 work,
                 reply,
-                |job| Job { named, may_redirect, ..job },
+                |job| Job { named, may_redirect, query, ..job },
                 deadline_ticks,
             ),
             Err(outcome) => self.out.answers.push((reply, outcome)),

@@ -9,6 +9,7 @@ use proto::outcome::{Response, Time};
 use proto::packet::Packet;
 use proto::peer::{RegionId, StoreId};
 use proto::store::StoreMessage;
+use proto::txn::changes::Query;
 use raftstore::Store;
 
 use crate::cluster::{Asks, ClusterOptions, ClusterStatus, Raft};
@@ -101,9 +102,14 @@ impl<R> Node<R> {
     /// Accepts a request. Its reply comes back in [`Ready::answers`] with the outcome, or in a task
     /// of [`Ready::reads`].
     pub fn request(&mut self, request: Request<R>) {
+        self.request_with(request, None);
+    }
+
+    /// The same for a transaction's scan that may come with a query for [changes](proto::txn::changes).
+    pub fn request_with(&mut self, request: Request<R>, query: Option<Box<Query>>) {
         match self {
             Node::Solo(solo) => solo.request(request),
-            Node::Raft(raft) => raft.request(request),
+            Node::Raft(raft) => raft.request(request, query),
             Node::Dynamo(leaderless) => leaderless.request(request),
         }
     }

@@ -6,6 +6,7 @@
 //! overwritten in between. A task is run on any thread that may wait for the disk, or tried first on one
 //! that may not.
 
+mod changes;
 mod kept;
 mod look;
 mod reduced;
@@ -32,6 +33,7 @@ use crate::raw::span::names_all_keys;
 use crate::raw::typed;
 use crate::raw::write::GROUP_BYTES;
 
+pub(crate) use changes::ChangesTask;
 pub(crate) use kept::{GappedView, Settled, only_snapshot, snapshot_of};
 pub use kept::{KeptRead, KeptViews};
 pub(crate) use look::LookTask;
@@ -71,6 +73,8 @@ pub(crate) enum ReadOp {
     Trial(TrialTask),
     /// The keys of an atomic chunk in one region.
     Look(LookTask),
+    /// The changes of a region.
+    Changes(Box<ChangesTask>),
 }
 
 /// Read-only commands and their source.
@@ -256,6 +260,7 @@ impl<R> ReadTask<R> {
     pub fn run_nowait(self, now: Time) -> Result<ReadDone<R>, ReadTask<R>> {
         let outcome = match &self.op {
             ReadOp::Commands(task) => commands_nowait(&task.chunk, &task.source, now),
+            ReadOp::Changes(task) => task.run_nowait().map(|it| vec![it]),
             ReadOp::Count(..) | ReadOp::Backup(BackupTask::Answer(_)) => return Ok(self.run(now)),
             ReadOp::Scan(_)
             | ReadOp::RaftLog(_)
@@ -282,6 +287,7 @@ impl<R> ReadTask<R> {
             ReadOp::RaftLog(task) => self.to.done(task.run()),
             ReadOp::Backup(task) => self.to.done(task.run()),
             ReadOp::Look(task) => self.to.done(Ok(vec![task.run()])),
+            ReadOp::Changes(task) => self.to.done(Ok(vec![task.run()])),
             ReadOp::Trial(task) => {
                 ReadDone::Report(ReadResult(Reported::Tried(task.tag(), task.run())))
             }

@@ -6,7 +6,7 @@
 //!
 //! - [`keys`]: where locks, records and values are; [`lock`], [`record`]: their encodings.
 //! - [`mvcc`]: reading and changing them. [`read`](fn@read), [`scan`]: reads that respect locks.
-//! - [`command`]: the writes.
+//! - [`command`]: the writes. [`describe_changes`]: their results, for clients that keep copies of keys.
 //! - [`Gaps`]: a cache of where keys are deleted, which scans skip. It is the only part with state.
 //!
 //! # How a region runs it
@@ -44,6 +44,7 @@
 //!    requests a timestamp from the scheduler in its own term, and after each change of the region's range. That
 //!    raises `max_read_ts`; until then it proposes prewrites with `None`, and their commits have two phases.
 
+mod changes;
 mod command;
 mod error;
 mod gaps;
@@ -60,6 +61,7 @@ mod vacancies;
 mod versions;
 mod visibility;
 
+pub use changes::describe_changes;
 pub use command::{Command, Executed, execute, execute_on};
 pub use gaps::{Gaps, GapsMoment};
 pub use keys::version_key;

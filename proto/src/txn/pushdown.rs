@@ -1,7 +1,8 @@
 //! Scans that come with a program, with which the store drops, shortens or combines pairs before it answers.
 //!
-//! The program is a further field of [`Read::Scan`], and its bytes mean nothing to this crate. A store may ignore it:
-//! one of an earlier release does, and so does one that forwards the scan. So the sender must accept plain pairs too.
+//! The program is a further field of [`Read::Scan`]. Unless it is a query for [changes](super::changes), its bytes mean nothing to
+//! this crate. A store may ignore it: one of an earlier release does, and so does one that forwards the scan. So the sender must
+//! accept plain pairs too.
 
 use std::ops::Range;
 

@@ -10,6 +10,7 @@ use engine::Cf;
 use proto::outcome::{EngineFailure, EngineFailureKind, RequestError, Time};
 use proto::peer::{Epoch, RegionId, StoreId};
 use proto::txn::Timestamp;
+use proto::txn::changes::Query;
 
 use super::split::Target;
 use crate::raw::command::Chunk;
@@ -38,6 +39,8 @@ pub(super) struct Job<R> {
     /// Whether it met a held key, and so has to queue at the leader.
     pub(super) met_hold: bool,
     pub(super) tracking: Tracking,
+    /// The query that the leader answers instead of the job's scan. It stays behind if the job is divided or forwarded.
+    pub(super) query: Option<Box<Query>>,
 }
 
 /// Whether the outcome of a job can be found after its leader is lost.
@@ -209,6 +212,13 @@ impl From<Chunk> for Work {
     }
 }
 
+impl<R> Reader<R> {
+    /// Whether its job asks for the changes of its region.
+    pub(super) fn has_query(&self) -> bool {
+        matches!(&self.of, ReaderOf::Commands(job, _) if job.query.is_some())
+    }
+}
+
 impl Via {
     /// Returns the way of the parts into which this store divides a job.
     pub(super) fn of_parts(self) -> Via {
@@ -258,6 +268,7 @@ impl RoutedWrite<()> {
             met_damage: false,
             met_hold: false,
             tracking: Tracking::Off,
+            query: None,
         };
         let target = Target {
             region: RegionId(1),

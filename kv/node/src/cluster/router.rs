@@ -174,6 +174,7 @@ impl<R> Router<R> {
                 self.permitted(reader, view, index, grant)
             }
             Event::Look(job, task) => self.hand_out(job, ReadOp::Look(task)),
+            Event::Changes(job, task) => self.hand_out(job, ReadOp::Changes(task)),
             Event::Unconfirmed(region, reader) => {
                 self.readers.entry(region).or_default().push(reader)
             }
@@ -356,6 +357,7 @@ impl<R> Router<R> {
             met_damage,
             met_hold,
             tracking,
+            query: None,
         }
     }
 

@@ -12,7 +12,8 @@
 //!
 //! A step of a transaction needs no entry if it changes nothing ([`trials`]), and none at first if it takes pessimistic
 //! locks ([`deferred_locks`]). Reads and locks of transactions share read indexes: see [`confirmed`] and [`proofs`].
-//! A read of several regions relies on [`recent_writes`], and may delay writes by [`pins`].
+//! A read of several regions relies on [`recent_writes`], and may delay writes by [`pins`]. Clients that keep copies of
+//! keys send [`queries`], which are answered from a [`journal`].
 //!
 //! The shards do not route. Whatever they cannot execute comes back as an [`Event`], and each job comes back once. That
 //! includes what a [`deposed`] leader cannot finish in time.
@@ -24,12 +25,14 @@ mod contention;
 mod deferred_locks;
 mod deposed;
 mod hold_queue;
+mod journal;
 mod key_index;
 mod lock_queue;
 mod pending_holds;
 mod pending_steps;
 mod pins;
 mod proofs;
+mod queries;
 mod reads;
 mod recent_writes;
 mod trials;
@@ -52,6 +55,7 @@ use raftstore::{Answer, Done, KeySpan, PermittedRead, Proposal, Store};
 use self::commit_ts::CommitTimestamps;
 use self::deposed::Deposed;
 use self::hold_queue::{HoldQueue, Waiter};
+use self::journal::Journals;
 use self::pins::Pins;
 use self::proofs::Proofs;
 use self::reads::{Reads, listed_keys};
@@ -65,7 +69,7 @@ use crate::raw::command::Chunk;
 use crate::raw::hold::look::Pin;
 use crate::raw::hold::{HoldAction, HoldStep};
 use crate::raw::machine::RawMachine;
-use crate::read_task::{Grant, LookTask, TimedView};
+use crate::read_task::{ChangesTask, Grant, LookTask, TimedView};
 use crate::removals::Listener;
 
 pub(super) use self::commit_ts::{Leadership, latest_timestamp, read_ts};
@@ -89,6 +93,8 @@ pub(super) enum Event<R> {
     Permitted(Reader<R>, TimedView, ReadIndex, Option<Grant>),
     /// The job is a look, and this task reads its keys.
     Look(Job<R>, LookTask),
+    /// The job has a query, and this task answers it.
+    Changes(Job<R>, Box<ChangesTask>),
     /// The reader needs a new read index.
     Unconfirmed(RegionId, Reader<R>),
     /// The region does not confirm the reader.
@@ -125,6 +131,7 @@ struct Core<R> {
     proofs: Proofs,
     holds: HoldQueue<R>,
     recent: RecentWrites,
+    journals: Journals,
     events: Vec<Event<R>>,
     removals: Listener,
 }
@@ -133,6 +140,7 @@ impl<R> Shards<R> {
     pub(super) fn new(regions: Regions, engine: Arc<dyn Engine>, life: u32) -> Shards<R> {
         let core = Core {
             recent: RecentWrites::new(regions.id(), life),
+            journals: Journals::default(),
             regions,
             now: Now::default(),
             tags: Numbers::new(life),
@@ -387,8 +395,9 @@ impl<R> Shards<R> {
         for region in ready.region_changes.iter().chain(&ready.leader_changes) {
             core.commit_ts.leadership_changed(&core.regions, *region);
         }
+        let mut askers = Vec::new();
         for PermittedRead { tag, time } in std::mem::take(&mut ready.reads) {
-            self.reads.confirmed(core, tag, time);
+            self.reads.confirmed(core, tag, time, &mut askers);
             self.writes.confirmed(core, tag);
         }
         for Answer { tag, result } in std::mem::take(&mut ready.answers) {
@@ -404,7 +413,13 @@ impl<R> Shards<R> {
             self.writes.answered(core, tag, result);
             self.reads.proposal_ended(core, tag);
         }
+        // Their keys are no longer pending once the proposals of this round have ended.
+        for (leadership, job) in askers {
+            let event = queries::answer(core, self.writes.pending_steps(), leadership, job);
+            core.emit(event);
+        }
         for region in &ready.leader_changes {
+            core.journals.end(*region);
             self.reads.release(core, *region, false);
             self.writes.leader_changed(&core.regions, *region);
             self.deposed.leader_changed(&core.regions, *region, core.now.ticks);
@@ -416,6 +431,7 @@ impl<R> Shards<R> {
         }
         for gone in ready.region_changes.iter().filter(|it| core.regions.region(**it).is_none()) {
             core.commit_ts.forget(*gone);
+            core.journals.end(*gone);
             self.writes.leader_changed(&core.regions, *gone);
         }
         if !ready.region_changes.is_empty() || !ready.leader_changes.is_empty() {
@@ -473,7 +489,8 @@ impl<R> Core<R> {
             Event::Done(job, _)
             | Event::Refused(job, _)
             | Event::Reroute(job)
-            | Event::Look(job, _) => {
+            | Event::Look(job, _)
+            | Event::Changes(job, _) => {
                 self.holds.leave(job.arrival);
             }
             Event::Permitted(reader, ..)

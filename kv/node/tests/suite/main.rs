@@ -5,6 +5,7 @@
 mod groups;
 mod heap;
 
+mod changes;
 mod cold;
 mod collected;
 mod commands;

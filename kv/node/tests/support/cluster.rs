@@ -17,6 +17,7 @@ use proto::outcome::{Outcome, Time};
 use proto::peer::{Epoch, Peer, PeerBody, Region, RegionId, StoreId};
 use proto::scheduler::{self, Timestamp};
 use proto::store::StoreMessage;
+use proto::txn::changes::Query;
 use raft::{Body, ReadMode};
 use raftstore::{Applier, Config, LogEntry, LogRead, Sharding, Task};
 use wal::{Durability, MemFs, Wal};
@@ -454,6 +455,15 @@ impl Cluster {
         let call = self.asked;
         self.node(store)
             .request(Request { region, ..Request::new(op.into(), DEADLINE_TICKS, call) });
+        self.settle();
+        call
+    }
+
+    /// Sends a store a scan with a query for changes.
+    pub fn query(&mut self, store: u64, scan: impl Into<Op>, query: Query) -> u64 {
+        self.asked += 1;
+        let (call, query) = (self.asked, Some(Box::new(query)));
+        self.node(store).request_with(Request::new(scan.into(), DEADLINE_TICKS, call), query);
         self.settle();
         call
     }

@@ -81,6 +81,11 @@ impl Gate {
         self.login.as_ref().is_some_and(|login| login.check(demand).is_ok())
     }
 
+    /// The same for an operation.
+    pub(super) fn allows_op(&self, op: &Op) -> bool {
+        Demands::of_op(op, &self.context.users).list.iter().all(|it| self.allows(it))
+    }
+
     /// Counts a request of `bytes` against the user's quota.
     pub(super) fn count(&self, bytes: usize) -> Result<(), Denial> {
         let login = self.login.as_ref().ok_or(Denial::Unauthenticated)?;

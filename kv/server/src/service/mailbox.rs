@@ -170,6 +170,7 @@ impl Mailbox {
         }
         // Only clients of the native protocol follow redirects.
         let may_redirect = matches!(to, Destination::Tagged(_));
+        let has_query = matches!(&to, Destination::Tagged(to) if to.query.is_some());
         let reply = Reply::new(to, is_read, self.back.clone(), permit);
         if is_read
             && region.is_none()
@@ -183,7 +184,8 @@ impl Mailbox {
         }
         let deadline_ticks = self.service.deadline_ticks;
         let request = Request { op, region, may_redirect, deadline_ticks, reply };
-        let kept = if is_read { self.views.lock().read(request) } else { Err(request) };
+        let kept =
+            if is_read && !has_query { self.views.lock().read(request) } else { Err(request) };
         match kept {
             Ok(KeptRead { task, sample, .. }) => {
                 sample.into_iter().for_each(|sample| self.service.driver.report(sample));

@@ -4,6 +4,7 @@ use std::sync::{Arc, OnceLock};
 
 use node::{Outcome, ReadTask, RegionView, RequestError};
 use proto::store::outcome_bytes;
+use proto::txn::changes::Query;
 use tokio::sync::{mpsc, oneshot};
 
 use super::admission::Permit;
@@ -71,6 +72,8 @@ pub(crate) struct TaggedReply {
     to: OutcomeSender,
     /// The program of a scan, through which its pairs may pass.
     pub(crate) program: Option<Box<ScanProgram>>,
+    /// The query that the scan has instead, until the node takes it.
+    pub(crate) query: Option<Box<Query>>,
 }
 
 impl OutcomeSender {
@@ -84,7 +87,7 @@ impl OutcomeSender {
 
 impl TaggedReply {
     pub(crate) fn new(tag: Tag, to: OutcomeSender) -> TaggedReply {
-        TaggedReply { tag, to, program: None }
+        TaggedReply { tag, to, program: None, query: None }
     }
 
     fn send(self, outcome: Outcome, is_read: bool) {
@@ -128,6 +131,12 @@ impl Reply {
     pub(super) fn program(&self) -> Option<&ScanProgram> {
         let Some(Destination::Tagged(to)) = &self.to else { return None };
         to.program.as_deref()
+    }
+
+    /// Takes the query of the request, if it is a scan with one.
+    pub(crate) fn take_query(&mut self) -> Option<Box<Query>> {
+        let Some(Destination::Tagged(to)) = &mut self.to else { return None };
+        to.query.take()
     }
 
     /// Returns the place for the view of the request, if it wants one.

@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use node::{Outcome, ReadTask};
 use proto::frame::Frame;
+use proto::txn::changes::Query;
 use proto::txn::{Read, pushdown};
 use proto::{Message, Request};
 
@@ -26,6 +27,11 @@ impl ScanProgram {
             program: pushdown::program_of(frame)?,
             rows_max: *limit as usize,
         }))
+    }
+
+    /// Returns it as a query for changes, if it is one.
+    pub(crate) fn query(&self) -> Option<Box<Query>> {
+        Query::of_program(&self.program).map(Box::new)
     }
 
     /// Runs a scan through it, in a turn of the read pool or else without blocking. `None` means that this may block, or

@@ -2,6 +2,7 @@
 
 #![expect(clippy::unwrap_used, reason = "a helper that fails fails its test")]
 
+mod changes;
 mod clocks;
 mod cluster;
 mod collections;

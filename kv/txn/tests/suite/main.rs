@@ -1,6 +1,7 @@
 //! Tests of what the course leaves to the reader, and of the whole against a model.
 
 mod async_commit;
+mod changes;
 mod encodings;
 mod gaps;
 mod garbage;

@@ -198,7 +198,10 @@ impl<R> Router<R> {
     /// Passes commands to a region that this store leads. A write needs space on the disk, and may wait for a backup.
     fn execute(&mut self, pass: &mut Pass<'_, R>, job: Job<R>, chunk: Arc<Chunk>, target: Target) {
         let Target { region, epoch, .. } = target;
-        self.heat.record(region, &target.keys, chunk.commands.len());
+        // The key of a query only selects the region.
+        if job.query.is_none() {
+            self.heat.record(region, &target.keys, chunk.commands.len());
+        }
         if chunk.is_read() {
             let Some(job) = pass.shards.pin(job, &chunk) else { return };
             return self.begin_read(pass.shards, job, chunk, (region, epoch.version));

@@ -185,6 +185,7 @@ impl Deferred {
             met_damage: false,
             met_hold: false,
             tracking: Tracking::Off,
+            query: None,
         };
         RoutedWrite { job, chunk, target: self.target }
     }

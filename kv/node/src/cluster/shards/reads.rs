@@ -15,7 +15,7 @@ use proto::txn::{Read as TxnRead, Target, Timestamp};
 use raft::Term;
 use raftstore::KeySpan;
 
-use super::commit_ts::{CommitTimestamps, leadership};
+use super::commit_ts::{CommitTimestamps, Leadership, leadership};
 use super::confirmed::ConfirmedReads;
 use super::hold_queue::Waiter;
 use super::proofs::Claim;
@@ -122,8 +122,15 @@ impl<R> Reads<R> {
         }
     }
 
-    /// Handles readers whose read index is confirmed and applied here, at this time of the region.
-    pub(super) fn confirmed(&mut self, core: &mut Core<R>, tag: u64, time: u64) {
+    /// Handles readers whose read index is confirmed and applied here, at this time of the region. Jobs whose queries
+    /// can be answered are added to `askers`.
+    pub(super) fn confirmed(
+        &mut self,
+        core: &mut Core<R>,
+        tag: u64,
+        time: u64,
+        askers: &mut Vec<(Leadership, Job<R>)>,
+    ) {
         let Some(Confirming { region, term, claim, readers }) = self.confirming.remove(&tag) else {
             return;
         };
@@ -131,6 +138,13 @@ impl<R> Reads<R> {
         // Prewrites in flight are forgotten with the leadership, and the next leader may commit them before a timestamp.
         let knows_prewrites = core.regions.leading_term(region) == term;
         for reader in readers {
+            let led = reader.has_query().then(|| leadership(&core.regions, region)).flatten();
+            if let Some(led) = led.filter(|it| knows_prewrites && it.2 == reader.version)
+                && let ReaderOf::Commands(job, _) = reader.of
+            {
+                askers.push((led, *job));
+                continue;
+            }
             match knows_prewrites || reader.read_ts == Timestamp::default() {
                 true => self.pass_prewrites(core, region, Time(time), reader),
                 false => core.emit(Event::Unconfirmed(region, reader)),
@@ -211,7 +225,9 @@ impl<R> Reads<R> {
             chunk.commands.iter().all(|it| snapshot_of(it).is_some())
                 && led.is_some_and(|it| core.proofs.covers((region, it, version), reader.read_ts))
         };
+        // A query also serves reads of the newest state, for which an earlier read index proves nothing.
         let is_confirmed = reader.read_ts != Timestamp::default()
+            && !reader.has_query()
             && matches!(&reader.of, ReaderOf::Commands(_, chunk)
                 if is_proved(chunk) || self.confirmed.permits(chunk, region, version, applied, led))
             && regions.region(region).is_some_and(|it| it.epoch.version == version);

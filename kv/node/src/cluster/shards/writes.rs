@@ -232,6 +232,7 @@ impl<R> Writes<R> {
         let has_reads = chunk.commands.iter().any(Command::is_read);
         self.pending_holds.proposes(tag, chunk, region);
         self.pending_steps.proposes(tag, chunk, region);
+        core.journals.proposes(chunk, region);
         // Only reads that are in the log wait for a hold. Others could see a part of another chunk's changes, and
         // would be missing from the receipts of the followers.
         let must_log_reads = has_reads
@@ -411,6 +412,10 @@ impl<R> Writes<R> {
     pub(super) fn leader_changed(&mut self, regions: &Regions, region: RegionId) {
         self.pending_holds.note_unapplied(regions, region);
         self.collected.forget(region);
+    }
+
+    pub(super) fn pending_steps(&self) -> &PendingSteps {
+        &self.pending_steps
     }
 
     pub(super) fn is_due(&self) -> bool {

@@ -11,8 +11,9 @@ use proto::peer::{Epoch, RegionId};
 use proto::raw::{Request as RawRequest, Response as RawResponse};
 use proto::region::NamedRegion;
 use proto::scheduler::{Request as SchedulerRequest, Response as SchedulerResponse};
-use proto::txn::Timestamp;
+use proto::txn::changes::Query;
 use proto::txn::stamped::Unstamped;
+use proto::txn::{Read as TxnRead, ReadPoint, Timestamp};
 use proto::{Error, ErrorCode, InRegion, Message, Request, Response};
 
 use super::answer::{of_denial, of_error, of_node};
@@ -239,10 +240,22 @@ impl<'a> Flight<'a> {
         };
         let (tag, mut to) =
             self.record(InFlight { id, names_region: named.is_some(), admitted, stamp: None });
+        to.query = program.as_ref().and_then(|it| it.query()).filter(|it| self.may_ask(it));
         to.program = program;
         let error: RequestError = self.mailbox.start(op, named.map(region_of), to).err()?;
         self.requests.remove(&tag);
         Some(Message::Error(of_error(&error, named.is_some())))
+    }
+
+    /// Whether the user may read all keys of a query. If not, it gets only the pairs of its scan.
+    fn may_ask(&self, query: &Query) -> bool {
+        self.gate.is_unrestricted() || {
+            let (start, end) = (query.range.start.clone(), Some(query.range.end.clone()));
+            let point = ReadPoint::default();
+            let scan =
+                TxnRead::Scan { start, end, limit: 1, reverse: false, keys_only: false, point };
+            self.gate.allows_op(&Op::from(Chunk::from(vec![scan.into()])))
+        }
     }
 
     /// Submits a request to the scheduler, if there is one in this process.

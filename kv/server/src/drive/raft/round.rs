@@ -12,7 +12,8 @@ use std::time::{Duration, Instant};
 use engine::Engine;
 use net::transport::Peers;
 use node::{
-    EngineWrite, Node, Notice, RawMachine, ReadDone, ReadTask, Ready, Report, RoomReport, Work,
+    EngineWrite, Node, Notice, RawMachine, ReadDone, ReadTask, Ready, Report, Request, RoomReport,
+    Work,
 };
 use proto::link::LinkMessage;
 use proto::packet::Packet;
@@ -168,7 +169,7 @@ impl RaftThread {
         self.pass_time(started);
         self.parts.node.timestamp_reported(self.parts.inbox.take_reported());
         for request in requests.into_iter().flatten() {
-            self.parts.node.request(request);
+            submit(&mut self.parts.node, request);
         }
         self.process_output(started);
         self.answers.flush();
@@ -183,7 +184,7 @@ impl RaftThread {
     fn take(&mut self, event: Event) {
         let node = &mut self.parts.node;
         match event {
-            Event::Requests(requests) => requests.into_iter().for_each(|it| node.request(it)),
+            Event::Requests(requests) => requests.into_iter().for_each(|it| submit(node, it)),
             Event::Messages(from, packets) => {
                 packets.into_iter().for_each(|packet| node.step_packet(from, packet));
             }
@@ -487,3 +488,8 @@ impl RaftThread {
 
 #[cfg(test)]
 mod tests;
+
+fn submit(node: &mut Node<Reply>, mut request: Request<Reply>) {
+    let query = request.reply.take_query();
+    node.request_with(request, query);
+}
