@@ -83,6 +83,9 @@ pub(crate) struct Flags {
     /// those two limits, and at least 1GiB]
     #[arg(long, value_name = "SIZE", value_parser = size)]
     pub(crate) server_memory: Option<usize>,
+    /// Memory for copies of the rows that are read often; 0 turns them off. They are never stale
+    #[arg(long, value_name = "SIZE", default_value = "128MiB", value_parser = size)]
+    pub(crate) row_cache: usize,
     /// Statements that take at least this long are logged
     #[arg(long, value_name = "TIME", default_value = "1s", value_parser = humantime::parse_duration)]
     pub(crate) slow_time: Duration,

@@ -159,13 +159,20 @@ impl Instance {
         self.store.memory.resize(bytes);
     }
 
+    /// Sets the bytes of the rows and index entries that it keeps for plain reads, which stay as current as those of the stores.
+    /// The default is none. It has no effect after the first call.
+    pub fn set_row_cache(&self, bytes: usize) {
+        self.store.cache.enable(bytes);
+    }
+
     /// Returns up to `count` statements with the most total time since the start, without their literals.
     pub fn top_statements(&self, count: usize) -> Vec<proto::monitor::Statement> {
         self.statements.top(count)
     }
 
     /// Returns the figures of `SHOW STATUS`.
-    pub(crate) fn status(&self) -> [(&'static str, u64); 7] {
+    pub(crate) fn status(&self) -> [(&'static str, u64); 10] {
+        let cache = &self.store.cache;
         [
             ("Uptime", self.started.elapsed().as_secs()),
             ("Threads_connected", self.metrics.connections.get().unsigned_abs()),
@@ -174,6 +181,9 @@ impl Instance {
             ("Tinysql_plans", self.metrics.plans.get()),
             ("Tinysql_memory_bytes", self.store.memory.lent_bytes() as u64),
             ("Tinysql_temp_bytes", self.store.temp.used_bytes()),
+            ("Tinysql_row_cache_bytes", cache.bytes() as u64),
+            ("Tinysql_row_cache_hits", cache.counts.hits.get()),
+            ("Tinysql_row_cache_misses", cache.counts.misses.get()),
         ]
     }
 

@@ -89,6 +89,7 @@ async fn run(flags: &Flags) -> Result<()> {
     };
     instance.set_protected_mode(flags.protected_mode);
     instance.set_idle_timeout(flags.idle_timeout);
+    instance.set_row_cache(flags.row_cache);
     if let Some(bytes) = flags.server_memory {
         instance.set_server_memory(bytes);
     }

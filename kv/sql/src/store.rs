@@ -4,6 +4,7 @@
 
 mod ahead;
 mod buffer;
+mod cache;
 mod commit;
 mod counter;
 mod cursor;
@@ -47,6 +48,7 @@ pub(crate) struct Store {
     pub(crate) txns: Transactions,
     runtime: Handle,
     schema: schema::Schema,
+    pub(crate) cache: Arc<cache::RowCache>,
     counters: counter::Batches,
     stripes: Arc<guard::Stripes>,
     /// The keys that autocommit statements are writing.
@@ -63,6 +65,7 @@ impl Store {
     pub(crate) fn new(cluster: Arc<dyn Cluster>, runtime: Handle) -> Store {
         let txns = Transactions::new(cluster.clone());
         Store {
+            cache: Arc::new(cache::RowCache::new(cluster.clone(), txns.clone())),
             cluster,
             txns,
             runtime,

@@ -69,6 +69,7 @@ impl Metrics {
             "Size of the temporary files",
             ConstGauge::new(store.temp.used_bytes()),
         );
+        store.cache.register(registry.sub_registry_with_prefix("row_cache"));
         prometheus_client::encoding::text::encode(&mut text, &registry)
             .expect("a string takes any text");
         text

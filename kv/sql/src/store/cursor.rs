@@ -19,6 +19,7 @@ use expr::program::narrowed;
 use super::Store;
 use super::ahead::Ahead;
 use super::buffer::ENTRY_BYTES;
+use super::cache::Extent;
 use super::txn::{BATCH_KEYS, Txn};
 use crate::codec::key;
 use crate::codec::range::KeyRange;
@@ -175,7 +176,7 @@ impl Cursor {
             }
         } else if txn.is_serializable() {
             self.fetch_recorded(txn)?;
-        } else {
+        } else if !self.take_cached(txn, &mut true)? {
             let ts = txn.snapshot()?;
             let fetched = txn.wait(poll_fn(|context| self.poll(&txn.store, ts, context)));
             txn.requests += std::mem::take(&mut self.requests);
@@ -203,7 +204,10 @@ impl Cursor {
 
     /// Reads the first page of some new cursors with one range each, all at the same time. No request is left in flight.
     pub(crate) fn read_first_pages(cursors: &mut [&mut Cursor], txn: &mut Txn) -> Result<()> {
-        let ts = txn.snapshot()?;
+        let (ts, mut may_wait) = (txn.snapshot()?, true);
+        for cursor in cursors.iter_mut() {
+            cursor.take_cached(txn, &mut may_wait)?;
+        }
         let fetched = txn.wait(poll_fn(|context| {
             let mut is_pending = false;
             for cursor in cursors.iter_mut() {
@@ -249,6 +253,24 @@ impl Cursor {
     pub(crate) fn has_more(&mut self) -> bool {
         while self.lanes.pop_front_if(|it| it.rest.is_empty() && it.pages.is_empty()).is_some() {}
         !self.lanes.is_empty()
+    }
+
+    /// Fills the first lanes from the server's cache, up to one that it cannot finish. Returns whether the first one got a page.
+    fn take_cached(&mut self, txn: &mut Txn, may_wait: &mut bool) -> Result<bool> {
+        let (is_reverse, limit, mut count) = (self.is_reverse, self.page_size, 0);
+        // Long scans are faster in the stores, which read in parallel and run their programs.
+        let may_go_on = limit < BATCH_KEYS;
+        let is_new = |it: &&mut Lane| !it.has_begun && it.pages.is_empty();
+        for lane in self.lanes.iter_mut().take_while(is_new).take(1 + BUNDLED_MAX) {
+            let extent = Extent { range: &lane.rest, is_reverse, limit, may_go_on };
+            let Some(page) = txn.cached_page(extent, may_wait)? else { break };
+            count += 1 + page.pairs.len();
+            lane.add(page, is_reverse);
+            if !lane.rest.is_empty() || count > limit.max(BATCH_KEYS) {
+                break;
+            }
+        }
+        Ok(count > 0)
     }
 
     /// Advances the lanes. It is ready when the first one has a page.

@@ -16,6 +16,7 @@
 //! Optimistic and serializable transactions never leave their
 //! snapshot, and fail instead.
 
+mod cached;
 mod group;
 mod locks;
 mod settled;
@@ -33,6 +34,7 @@ use futures_util::future::try_join_all;
 use proto::txn::ReadPoint;
 
 use super::buffer::{Buffer, ENTRY_BYTES, Entry};
+use super::cache::Moment;
 use super::commit::{Commit, EntryLocks, Outcome, all_keys};
 use super::guard::OwnStripes;
 use super::schema::schema_changed;
@@ -149,6 +151,8 @@ pub(crate) struct Txn {
     tables: BTreeMap<Name, Arc<Table>>,
     /// The number of written rows, by the id of their table.
     pub(super) changes: BTreeMap<u64, u64>,
+    /// For [`Txn::latest`], the moment of its first read from the cache.
+    first_read: Option<Moment>,
     /// The number of reads that it has sent.
     pub(crate) requests: u64,
 }
@@ -207,6 +211,7 @@ impl Txn {
             prefetched: HashMap::new(),
             tables: BTreeMap::new(),
             changes: BTreeMap::new(),
+            first_read: None,
             requests: 0,
             options,
         }
@@ -580,7 +585,10 @@ impl Txn {
 
     fn fetch(&mut self, keys: &[Bytes]) -> Result<Vec<Option<Bytes>>> {
         let ts = self.snapshot()?;
-        let values = self.fetch_at(keys, ts)?;
+        let values = match self.cached_values(keys)? {
+            Some(values) => values,
+            None => self.fetch_at(keys, ts)?,
+        };
         self.sharing.iter_mut().for_each(|it| it.remember(keys, &values, ts));
         if self.wanted.is_some() && self.follows_commits() {
             self.settled.note_read(keys, &values);

@@ -27,6 +27,7 @@ mod plans;
 mod protocol;
 mod pushdown;
 mod reports;
+mod row_cache;
 mod schema_change;
 mod scripts;
 mod shapes;

@@ -45,7 +45,7 @@ fn operand(rng: &mut StdRng) -> String {
     }
 }
 
-fn query(rng: &mut StdRng) -> String {
+pub(crate) fn query(rng: &mut StdRng) -> String {
     let ([a, b, c], direction) = ([(); 3].map(|()| operand(rng)), pick(rng, &[&["ASC", "DESC"]]));
     let filter = match rng.random_range(0..5) {
         0 => "TRUE".to_owned(),
@@ -74,7 +74,7 @@ fn query(rng: &mut StdRng) -> String {
     }
 }
 
-fn insert(session: &mut Session, rng: &mut StdRng, id: usize) {
+pub(crate) fn insert(session: &mut Session, rng: &mut StdRng, id: usize) {
     let cells = COLUMNS.map(|it| pick(rng, &[it.1, &["NULL"]])).join(", ");
     execute(session, &format!("REPLACE INTO t (id, i, u, d, f, s, b, t) VALUES ({id}, {cells})"))
         .unwrap();

@@ -18,12 +18,13 @@ use sql::{Options, Session};
 use crate::cluster::{Event, Stores, connect, run};
 
 /// Starts a session on a thread. It answers with a result, or with `None` whenever it waits.
-fn spawn(stores: &Arc<Stores>) -> (Sender<String>, Receiver<Option<String>>) {
+fn spawn(stores: &Arc<Stores>, row_cache: usize) -> (Sender<String>, Receiver<Option<String>>) {
     let ((send, statements), (answer, answers)) = (channel::<String>(), channel());
     let waiting = answer.clone();
     let server = stores.server(Options::default(), move |event| {
         !matches!(event, Event::Wait) || waiting.send(None).is_ok()
     });
+    server.set_row_cache(row_cache);
     let mut session = connect(&server);
     let serve = move || {
         for text in statements {
@@ -44,10 +45,10 @@ pub(crate) fn path(name: &str) -> String {
     format!("{}/testdata/{name}.txt", env!("CARGO_MANIFEST_DIR"))
 }
 
-fn check(name: &str) {
+fn check(name: &str, row_cache: usize) {
     let (expected, updates) = (
         std::fs::read_to_string(path(name)).unwrap(),
-        std::env::var_os("UPDATE_GOLDENFILES").is_some(),
+        std::env::var_os("UPDATE_GOLDENFILES").is_some() && row_cache == 0,
     );
     let (stores, mut sessions, mut actual) = (Stores::new(3), BTreeMap::new(), String::new());
     for (line, number) in expected.lines().zip(1..) {
@@ -61,13 +62,15 @@ fn check(name: &str) {
                 stores.advance(ms.trim().parse().unwrap());
                 String::new()
             }
-            Some((name, text)) => match sessions.entry(name).or_insert_with(|| spawn(&stores)) {
-                (_, answers) if text.is_empty() => answers.iter().flatten().next().unwrap(),
-                (send, answers) => {
-                    send.send(text.trim().to_owned()).unwrap();
-                    answers.recv().unwrap().unwrap_or_else(|| "(waits)".to_owned())
+            Some((name, text)) => {
+                match sessions.entry(name).or_insert_with(|| spawn(&stores, row_cache)) {
+                    (_, answers) if text.is_empty() => answers.iter().flatten().next().unwrap(),
+                    (send, answers) => {
+                        send.send(text.trim().to_owned()).unwrap();
+                        answers.recv().unwrap().unwrap_or_else(|| "(waits)".to_owned())
+                    }
                 }
-            },
+            }
         };
         actual.extend([line].into_iter().chain(result.lines()).flat_map(|it| [it, "\n"]));
         let is_as_expected =
@@ -84,7 +87,7 @@ macro_rules! scripts {
     ($($name:ident),+) => {$(
         #[test]
         fn $name() {
-            check(stringify!($name));
+            check(stringify!($name), 0);
         }
     )+};
 }
@@ -102,3 +105,10 @@ scripts!(
     users,
     locks
 );
+
+#[test]
+fn the_row_cache_changes_no_result() {
+    for name in ["queries", "writes", "schema", "transactions", "snapshots", "hermitage", "locks"] {
+        check(name, 64 << 10);
+    }
+}

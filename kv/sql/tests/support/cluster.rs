@@ -2,6 +2,7 @@
 //! thread that sends them. Time advances only during sleeps.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, LazyLock};
 use std::task::{Context, Waker};
@@ -11,6 +12,7 @@ use bytes::Bytes;
 use client::{Cause, Cluster, Pending};
 use engine::{Durability, Engine, Memory};
 use parking_lot::Mutex;
+use proto::txn::changes::{Changes, Position, Query};
 use proto::txn::{self, KeyError, Timestamp};
 use proto::{Request, Response, scheduler};
 use sql::{Instance, Options, Rows, Script, Session};
@@ -40,6 +42,8 @@ pub struct Stores {
     scans_of_values: AtomicUsize,
     largest_program: AtomicUsize,
     ignores_programs: AtomicBool,
+    /// The number of the journal, and the keys of all prewrites.
+    journal: Mutex<(u64, Vec<Bytes>)>,
 }
 
 /// The next action of a server.
@@ -70,6 +74,7 @@ impl Stores {
             scans_of_values: AtomicUsize::new(0),
             largest_program: AtomicUsize::new(0),
             ignores_programs: AtomicBool::new(false),
+            journal: Mutex::default(),
         })
     }
 
@@ -120,6 +125,12 @@ impl Stores {
     /// Divides all tables into regions of about this many keys.
     pub fn split(&self, keys: usize) {
         *self.bounds.lock() = self.keys().into_iter().step_by(keys).collect();
+        self.change_leaders();
+    }
+
+    /// Ends the journals of all regions.
+    pub fn change_leaders(&self) {
+        self.journal.lock().0 += 1;
     }
 
     /// Returns the number of pairs that scans have returned since the last call.
@@ -166,11 +177,34 @@ impl Stores {
         }
     }
 
+    /// Answers a query for the changes of the region of a key.
+    fn changes(&self, key: &Bytes, query: Query) -> Option<Changes> {
+        let (Range { start, end }, bounds) = (query.range, self.bounds.lock());
+        let (before, after) = bounds.split_at(bounds.partition_point(|it| it <= key));
+        let range = before.last().cloned().unwrap_or(start)..after.first().cloned().unwrap_or(end);
+        let (number, keys) = &*self.journal.lock();
+        let written = match query.since {
+            Some(since) if since.journal != *number => return None,
+            Some(since) => Some([&keys[since.next as usize..], &query.pending].concat()),
+            None => None,
+        };
+        let changes = Changes::new(range, Position::new(1, *number, keys.len() as u64));
+        let view = self.engine.view().expect("a view");
+        ::txn::describe_changes(&*view, changes, written.as_deref(), Timestamp(0)).expect("memory")
+    }
+
     fn answer(&self, request: Request, program: Option<Bytes>) -> Response {
         let mut now = self.now.lock();
         let view = self.engine.view().expect("a view");
         *now = now.next();
+        let program = program.filter(|_| !self.ignores_programs.load(Ordering::Relaxed));
         match request {
+            Request::TxnRead(txn::Read::Scan { start, .. })
+                if let Some(query) = program.as_deref().and_then(Query::of_program) =>
+            {
+                let changes = self.changes(&start, query);
+                Response::Txn(changes.map_or(txn::Response::Done, |it| it.to_response()))
+            }
             Request::Scheduler(scheduler::Request::Wait(wait)) => {
                 let mut waits = self.waits.lock();
                 let path =
@@ -197,8 +231,6 @@ impl Stores {
                 if let txn::Read::Scan { limit, .. } = &mut read {
                     *limit = self.page.min(*limit);
                     let (rows, records) = (*limit as usize, 4 * self.page as usize);
-                    let program =
-                        program.filter(|_| !self.ignores_programs.load(Ordering::Relaxed));
                     let mut needs_values = true;
                     reduced = program.and_then(|program| {
                         expr::reduce(&program, rows, false, |it| {
@@ -219,8 +251,11 @@ impl Stores {
                 match &mut write {
                     txn::Write::PessimisticLock(lock) => lock.ttl_ms = LOCK_TTL_MS,
                     txn::Write::CheckTxnStatus(_) => {}
+                    txn::Write::DestroyRange { .. } => self.change_leaders(),
                     txn::Write::Prewrite(prewrite) => {
                         prewrite.ttl_ms = LOCK_TTL_MS;
+                        let keys = prewrite.mutations.iter().map(|it| it.key.clone());
+                        self.journal.lock().1.extend(keys);
                         self.changed.notify_waiters();
                     }
                     _ => self.changed.notify_waiters(),

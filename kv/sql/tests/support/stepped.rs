@@ -7,9 +7,11 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
+use bytes::Bytes;
 use client::{Cluster, Pending};
 use parking_lot::Mutex;
 use proto::txn::Read;
+use proto::txn::changes::Query;
 use proto::{Request, Response};
 use sql::{Fiber, Instance, Options, Session};
 
@@ -61,6 +63,10 @@ impl Stepped {
         });
         let server = Instance::open(link.clone(), RUNTIME.handle().clone(), Options::default(), "");
         Stepped { link, server: server.expect("the cluster is up"), statements: Vec::new() }
+    }
+
+    pub fn server(&self) -> &Arc<Instance> {
+        &self.server
     }
 
     /// Opens a session whose statements run at once.
@@ -148,6 +154,20 @@ impl Cluster for SteppedLink {
                 next(&self.rounds).await;
             }
             self.inner.send(request).await
+        })
+    }
+
+    /// Ignores all programs but queries for changes, whose answers take a round too.
+    fn send_with(&self, scan: Read, program: Bytes) -> Pending<'_, client::Result<Response>> {
+        if Query::of_program(&program).is_none() {
+            return self.send(Request::TxnRead(scan));
+        }
+        Box::pin(async move {
+            let answer = self.inner.send_with(scan, program).await;
+            if self.is_stepping.load(Ordering::Relaxed) {
+                next(&self.rounds).await;
+            }
+            answer
         })
     }
 

@@ -1,0 +1,238 @@
+//! Copies of the rows and index entries that a server reads often: [`RowCache`].
+//!
+//! ```text
+//!  plain read ──> in a block? ── yes ──> region refreshed for this snapshot? ── yes ──> key unchanged since? ──> answer
+//!                    │ no                   │ no                                            │ no
+//!                    │                      └─> ask its leader for the changes, and retry   │
+//!                    └─> read from the stores, and now and then load a block <──────────────┘ (without a load)
+//! ```
+//!
+//! The cache returns exactly what the stores would, and relies on no clock. Each region has a [`Mirror`], which follows the
+//! [changes](proto::txn::changes) that its leader reports. One such request serves all reads of the region by all sessions that
+//! began before it, so a transaction needs one for each region instead of one for each read. Writers never wait for a cache.
+//!
+//! A [`Budget`] limits the work that is spent on copies which nobody uses.
+
+mod block;
+mod budget;
+mod contents;
+mod load;
+mod mirror;
+
+use std::collections::BTreeMap;
+use std::ops::{Bound, Range};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
+use std::sync::{Arc, OnceLock};
+
+use bytes::Bytes;
+use client::{Cluster, Timestamp, Transactions};
+use parking_lot::{Mutex, RwLock};
+use prometheus_client::metrics::counter::Counter;
+use prometheus_client::metrics::gauge::ConstGauge;
+use prometheus_client::registry::Registry;
+use proto::Response;
+use proto::txn::changes::{Changes, Query};
+use proto::txn::{Read, ReadPoint};
+
+use crate::codec::key::TEMPORARY_KEYS;
+use budget::Budget;
+use contents::Unserved;
+pub(super) use contents::{CachedRead, Extent};
+use load::Load;
+use mirror::Mirror;
+pub(super) use mirror::Moment;
+
+/// The keys that may be cached: those of tables.
+const TABLES: Range<Bytes> = Bytes::from_static(b"t")..Bytes::from_static(TEMPORARY_KEYS);
+
+pub(crate) struct RowCache {
+    cluster: Arc<dyn Cluster>,
+    txns: Transactions,
+    /// Unset if the cache is off.
+    budget: OnceLock<Budget>,
+    /// By the starts of their ranges, which do not overlap.
+    mirrors: RwLock<BTreeMap<Bytes, Arc<Mirror>>>,
+    /// The memory of all blocks.
+    bytes: Arc<AtomicUsize>,
+    /// The number of refreshes that have begun.
+    refreshes: AtomicU64,
+    is_loading: AtomicBool,
+    /// The key from which the search for an unused block goes on.
+    hand: Mutex<Bytes>,
+    pub(crate) counts: Counts,
+}
+
+#[derive(Default)]
+pub(crate) struct Counts {
+    pub(crate) hits: Counter,
+    pub(crate) misses: Counter,
+    refreshes: Counter,
+    loads: Counter,
+    drops: Counter,
+}
+
+/// The result of a read from the cache.
+pub(super) enum Lookup<T> {
+    Hit(T),
+    /// It may be a hit after a [refresh](RowCache::refresh).
+    Stale(Arc<Mirror>),
+    Miss,
+    /// A miss, after which the caller should run this in the background.
+    Load(Load),
+}
+
+impl RowCache {
+    /// Creates a cache that is off.
+    pub(super) fn new(cluster: Arc<dyn Cluster>, txns: Transactions) -> RowCache {
+        RowCache {
+            cluster,
+            txns,
+            budget: OnceLock::new(),
+            mirrors: RwLock::default(),
+            bytes: Arc::default(),
+            refreshes: AtomicU64::new(0),
+            is_loading: AtomicBool::new(false),
+            hand: Mutex::default(),
+            counts: Counts::default(),
+        }
+    }
+
+    pub(crate) fn enable(&self, bytes_max: usize) {
+        if bytes_max > 0 {
+            self.budget.get_or_init(|| Budget::new(bytes_max));
+        }
+    }
+
+    pub(super) fn is_enabled(&self) -> bool {
+        self.budget.get().is_some()
+    }
+
+    pub(crate) fn bytes(&self) -> usize {
+        self.bytes.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn register(&self, registry: &mut Registry) {
+        let Counts { hits, misses, refreshes, loads, drops } = &self.counts;
+        for (name, help, counter) in [
+            ("hits", "Reads that the row cache has answered", hits),
+            ("misses", "Reads that it has left to the stores", misses),
+            ("refreshes", "Its requests for the changes of a region", refreshes),
+            ("loads", "Blocks of rows that it has loaded", loads),
+            ("drops", "Regions of which it has dropped all rows", drops),
+        ] {
+            registry.register(name, help, counter.clone());
+        }
+        registry.register("bytes", "Its memory", ConstGauge::new(self.bytes() as u64));
+    }
+
+    /// Returns the moment for a read of the newest state.
+    pub(super) fn now(&self) -> Moment {
+        Moment::After(self.refreshes.load(Ordering::SeqCst))
+    }
+
+    pub(super) fn read<R: CachedRead>(self: &Arc<Self>, read: &R, at: Moment) -> Lookup<R::Output> {
+        let (Some(budget), Some(first)) = (self.budget.get(), read.first()) else {
+            return Lookup::Miss;
+        };
+        let unserved = match self.mirror_at(first) {
+            None => Unserved::absent(first),
+            Some(mirror) => match mirror.read(read, at) {
+                Ok(Some(output)) => {
+                    self.counts.hits.inc();
+                    budget.note_hit();
+                    return Lookup::Hit(output);
+                }
+                Ok(None) => return Lookup::Stale(mirror),
+                Err(unserved) => unserved,
+            },
+        };
+        if matches!(&unserved, Unserved::Absent(key) if !TABLES.contains(key)) {
+            return Lookup::Miss;
+        }
+        self.counts.misses.inc();
+        match unserved {
+            Unserved::Absent(key) if budget.note_miss() => {
+                Load::begin(self, key).map_or(Lookup::Miss, Lookup::Load)
+            }
+            _ => Lookup::Miss,
+        }
+    }
+
+    /// Waits until a mirror serves a moment, or is dropped.
+    pub(super) async fn refresh(&self, mirror: &Arc<Mirror>, at: Moment) {
+        let Some(turn) = mirror.await_turn(at).await else { return };
+        let number = self.refreshes.fetch_add(1, Ordering::SeqCst) + 1;
+        let (query, ts) = turn.query(TABLES);
+        let changes = self.ask(&mirror.range.start, &query, ts).await;
+        if !changes.is_some_and(|changes| turn.apply(changes, ts, number)) {
+            self.remove(mirror);
+        }
+        drop(turn);
+        self.evict();
+    }
+
+    /// Sends a query to the leader of a key. After an error, the reads that go to the stores instead report it.
+    async fn ask(&self, key: &Bytes, query: &Query, ts: Option<Timestamp>) -> Option<Changes> {
+        self.counts.refreshes.inc();
+        let (start, end) = (key.clone(), Some([key, &[0][..]].concat().into()));
+        let point = ReadPoint::at(ts.unwrap_or(ReadPoint::LATEST));
+        let scan = Read::Scan { start, end, limit: 1, reverse: false, keys_only: true, point };
+        match self.cluster.send_with(scan, query.to_program()).await {
+            Ok(Response::Txn(response)) => Changes::of_response(&response),
+            _ => None,
+        }
+    }
+
+    /// Returns the mirror of the last key up to a bound.
+    fn mirror_at(&self, bound: Bound<&Bytes>) -> Option<Arc<Mirror>> {
+        let mirrors = self.mirrors.read();
+        let (_, mirror) = mirrors.range::<Bytes, _>((Bound::Unbounded, bound)).next_back()?;
+        block::reaches(&mirror.range.end, bound).then(|| mirror.clone())
+    }
+
+    /// Adds a mirror in place of those that it overlaps, whose regions have changed.
+    fn insert(&self, mirror: Arc<Mirror>) {
+        let (mut mirrors, Range { start, end }) = (self.mirrors.write(), &mirror.range);
+        let overlapped = mirrors.extract_if(..end.clone(), |_, it| start < &it.range.end);
+        overlapped.for_each(|(_, it)| self.close(&it));
+        mirrors.insert(start.clone(), mirror);
+    }
+
+    fn remove(&self, mirror: &Arc<Mirror>) {
+        let start = &mirror.range.start;
+        let mut mirrors = self.mirrors.write();
+        if mirrors.get(start).is_some_and(|it| Arc::ptr_eq(it, mirror)) {
+            mirrors.remove(start);
+            drop(mirrors);
+            self.close(mirror);
+        }
+    }
+
+    fn close(&self, mirror: &Mirror) {
+        self.counts.drops.inc();
+        let balance = mirror.close();
+        self.budget.get().into_iter().for_each(|it| it.spend(-balance.min(0)));
+    }
+
+    /// Drops blocks that were not read since the last round of the hand, until the others fit.
+    fn evict(&self) {
+        let is_full = || self.budget.get().is_some_and(|it| self.bytes() > it.bytes_max);
+        let Some(mut hand) = is_full().then(|| self.hand.try_lock()).flatten() else { return };
+        // Other threads could keep marking the blocks of a tiny cache.
+        let mut rounds = 0;
+        while is_full() && rounds < 3 {
+            let mirror = self.mirror_at(Bound::Included(&hand)).or_else(|| {
+                let mirrors = self.mirrors.read();
+                let next = mirrors.range(hand.clone()..).next();
+                rounds += usize::from(next.is_none());
+                next.or(mirrors.first_key_value()).map(|it| it.1.clone())
+            });
+            let Some(mirror) = mirror else { return };
+            let from = if mirror.range.contains(&*hand) { &hand } else { &mirror.range.start };
+            *hand = mirror.evict_from(from);
+            if mirror.is_empty() {
+                self.remove(&mirror);
+            }
+        }
+    }
+}

@@ -1,0 +1,212 @@
+//! Keeps the copies of one region current: [`Mirror`].
+//!
+//! One refresh is in flight at a time, and the next one serves all readers that came meanwhile. The reader that sends it may be
+//! interrupted, and then another one takes over.
+
+use std::ops::Range;
+use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
+
+use bytes::Bytes;
+use client::Timestamp;
+use parking_lot::RwLock;
+use proto::txn::ReadPoint;
+use proto::txn::changes::{Changes, Newest, Position, Query};
+use tokio::runtime::Handle;
+use tokio::sync::Notify;
+
+use super::block::Block;
+use super::budget::{self, CHANGED_KEY, Cost, REFRESH, REQUEST};
+use super::contents::{CachedRead, Contents, Unserved};
+
+/// Limits of a mirror's balance. Below the first it is dropped, and the second lets that happen soon after the load has changed.
+const BALANCE_MIN: Cost = -16 * REQUEST;
+const BALANCE_MAX: Cost = 4096 * REQUEST;
+
+/// Maximum cost of the changes that are kept for a block that is being loaded.
+const OVERTAKING_MAX: Cost = 1024 * REQUEST;
+
+/// The state that a read must see.
+#[derive(Clone, Copy, Debug)]
+pub(in crate::store) enum Moment {
+    /// A snapshot.
+    At(Timestamp),
+    /// The newest state, as any refresh finds it that is later than this number of them.
+    After(u64),
+}
+
+pub(in crate::store) struct Mirror {
+    pub(super) range: Range<Bytes>,
+    state: RwLock<State>,
+    is_refreshing: AtomicBool,
+    refreshed: Notify,
+    /// The latest snapshot for which a reader has waited.
+    wanted: AtomicU64,
+    /// The savings of its hits and an advance for each block, less the costs of its refreshes.
+    balance: AtomicI64,
+}
+
+struct State {
+    contents: Contents,
+    /// `None` once the mirror is dropped.
+    position: Option<Position>,
+    /// The latest timestamp of its refreshes, and the number of the last one.
+    settled: Timestamp,
+    refresh: u64,
+    /// The changes since the load of a block began, with their cost; `None` if there is no load, or it is given up.
+    overtaking: Option<(Vec<Newest>, Cost)>,
+}
+
+/// The right to refresh a mirror.
+pub(super) struct Turn<'a>(&'a Mirror);
+
+impl Mirror {
+    /// Begins at the answer to a first query.
+    pub(super) fn new(
+        Changes { range, position, pending, .. }: Changes,
+        mut contents: Contents,
+    ) -> Mirror {
+        contents.pending = pending;
+        let (position, settled) = (Some(position), Timestamp::default());
+        Mirror {
+            range,
+            state: RwLock::new(State { contents, position, settled, refresh: 0, overtaking: None }),
+            is_refreshing: AtomicBool::new(false),
+            refreshed: Notify::new(),
+            wanted: AtomicU64::new(0),
+            balance: AtomicI64::new(0),
+        }
+    }
+
+    /// Returns `None` if it needs a refresh first. A read that would be unserved even now does not wait for one.
+    pub(super) fn read<R: CachedRead>(
+        &self,
+        read: &R,
+        at: Moment,
+    ) -> Result<Option<R::Output>, Unserved> {
+        let state = self.state.read();
+        let ts = if let Moment::At(ts) = at { ts } else { ReadPoint::LATEST };
+        let output = read.run(&state.contents, ts)?;
+        let is_hit = state.serves(at);
+        if is_hit {
+            self.earn(REQUEST);
+        }
+        Ok(is_hit.then_some(output))
+    }
+
+    fn earn(&self, saving: Cost) {
+        if self.balance.load(Ordering::Relaxed) < BALANCE_MAX {
+            self.balance.fetch_add(saving, Ordering::Relaxed);
+        }
+    }
+
+    /// Waits until the caller has to send a refresh for a moment. Returns `None` once that is unnecessary.
+    pub(super) async fn await_turn(&self, at: Moment) -> Option<Turn<'_>> {
+        if let Moment::At(ts) = at {
+            self.wanted.fetch_max(ts.0, Ordering::SeqCst);
+        }
+        loop {
+            let refreshed = self.refreshed.notified();
+            if self.needs_no_refresh(at) {
+                return None;
+            }
+            if !self.is_refreshing.swap(true, Ordering::SeqCst) {
+                let turn = Turn(self);
+                // The other sessions of this round of the event loop share the request.
+                if Handle::try_current().is_ok() {
+                    tokio::task::yield_now().await;
+                }
+                return Some(turn);
+            }
+            refreshed.await;
+        }
+    }
+
+    fn needs_no_refresh(&self, at: Moment) -> bool {
+        let state = self.state.read();
+        state.position.is_none() || state.serves(at)
+    }
+
+    /// Begins to keep the changes for a block around a key. Returns the range that the block may take.
+    pub(super) fn begin_load(&self, key: &Bytes) -> Option<Range<Bytes>> {
+        let mut state = self.state.write();
+        state.overtaking = state.position.map(|_| (Vec::new(), 0));
+        state.contents.gap_around(key)
+    }
+
+    /// Ends a load. Its block must have been read at a timestamp that was taken after [`Mirror::begin_load`]: then it has
+    /// all commits that the refreshes before that have reported.
+    pub(super) fn end_load(&self, block: Option<Block>) {
+        let mut state = self.state.write();
+        if let Some(((changes, _), block)) = state.overtaking.take().zip(block) {
+            // The changes of the whole region cost as much while few blocks are there to make up for them.
+            self.earn(budget::of_load(block.bytes()));
+            let range = block.range.clone();
+            state.contents.insert(block);
+            let missed = changes.into_iter().filter(|it| range.contains(&it.key));
+            missed.for_each(|row| state.contents.set(row));
+        }
+    }
+
+    pub(super) fn evict_from(&self, key: &Bytes) -> Bytes {
+        self.state.write().contents.evict_from(key)
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.state.read().contents.is_empty()
+    }
+
+    /// Drops all its rows for good. Returns its balance.
+    pub(super) fn close(&self) -> Cost {
+        let mut state = self.state.write();
+        (state.position, state.overtaking) = (None, None);
+        state.contents.clear();
+        self.balance.load(Ordering::Relaxed)
+    }
+}
+
+impl State {
+    fn serves(&self, at: Moment) -> bool {
+        match at {
+            Moment::At(ts) => ts <= self.settled,
+            Moment::After(refreshes) => refreshes < self.refresh,
+        }
+    }
+}
+
+impl Turn<'_> {
+    /// Returns the query for a range, and its timestamp if a reader needs one.
+    pub(super) fn query(&self, range: Range<Bytes>) -> (Query, Option<Timestamp>) {
+        let (state, mut query) = (self.0.state.read(), Query::new(range));
+        (query.since, query.pending) = (state.position, state.contents.pending.clone());
+        let wanted = Timestamp(self.0.wanted.load(Ordering::SeqCst));
+        (query, (wanted > state.settled).then_some(wanted))
+    }
+
+    /// Applies the answer to the refresh of a number. Returns whether the mirror is worth keeping.
+    pub(super) fn apply(&self, changes: Changes, ts: Option<Timestamp>, number: u64) -> bool {
+        let Changes { position, pending, versions, .. } = changes;
+        let bytes = versions.iter().filter_map(|it| it.value.as_ref()).map(Bytes::len).sum();
+        let keys = (versions.len() + pending.len()) as Cost;
+        let cost = REFRESH + keys * CHANGED_KEY + budget::of_bytes(bytes);
+        let state = &mut *self.0.state.write();
+        if state.position.is_none() {
+            return false;
+        }
+        if let Some((changes, total)) = &mut state.overtaking {
+            changes.extend_from_slice(&versions);
+            *total += cost - REFRESH;
+        }
+        state.overtaking.take_if(|it| it.1 > OVERTAKING_MAX);
+        versions.into_iter().for_each(|row| state.contents.set(row));
+        (state.contents.pending, state.position, state.refresh) = (pending, Some(position), number);
+        state.settled = state.settled.max(ts.unwrap_or_default());
+        self.0.balance.fetch_sub(cost, Ordering::Relaxed) - cost >= BALANCE_MIN
+    }
+}
+
+impl Drop for Turn<'_> {
+    fn drop(&mut self) {
+        self.0.is_refreshing.store(false, Ordering::SeqCst);
+        self.0.refreshed.notify_waiters();
+    }
+}

@@ -1,0 +1,58 @@
+//! Reads of a [`Txn`] from the server's [cache](crate::store::cache).
+
+use std::mem::take;
+
+use bytes::Bytes;
+use client::Page;
+use proto::txn::ReadPoint;
+
+use super::Txn;
+use crate::error::Result;
+use crate::store::cache::{CachedRead, Extent, Lookup, Moment};
+
+impl Txn {
+    /// Returns the values of keys if the cache has them all.
+    pub(super) fn cached_values(&mut self, keys: &[Bytes]) -> Result<Option<Vec<Option<Bytes>>>> {
+        self.read_cached(&keys, &mut true)
+    }
+
+    /// Returns the next page of a range if the cache has it. A caller that tries many ranges waits for one refresh at most, since
+    /// it could read them all from the stores in that time.
+    pub(in crate::store) fn cached_page(
+        &mut self,
+        extent: Extent<'_>,
+        may_wait: &mut bool,
+    ) -> Result<Option<Page>> {
+        self.read_cached(&extent, may_wait)
+    }
+
+    fn read_cached<R: CachedRead>(
+        &mut self,
+        read: &R,
+        may_wait: &mut bool,
+    ) -> Result<Option<R::Output>> {
+        // A writing statement has a timestamp of its own, and a serializable transaction repeats its reads.
+        if self.wanted.is_some() || self.is_serializable() || !self.store.cache.is_enabled() {
+            return Ok(None);
+        }
+        let moment = match self.snapshot()? {
+            ReadPoint::LATEST => *self.first_read.get_or_insert_with(|| self.store.cache.now()),
+            ts => Moment::At(ts),
+        };
+        let mut found = self.store.cache.read(read, moment);
+        if let Lookup::Stale(mirror) = &found
+            && take(may_wait)
+        {
+            self.requests += 1;
+            let refresh = self.store.cache.refresh(mirror, moment);
+            self.options.interrupt.block_on(&self.store.runtime, refresh)?;
+            found = self.store.cache.read(read, moment);
+        }
+        match found {
+            Lookup::Hit(output) => return Ok(Some(output)),
+            Lookup::Load(load) => self.store.spawn(load.run()),
+            Lookup::Stale(_) | Lookup::Miss => {}
+        }
+        Ok(None)
+    }
+}
