@@ -35,6 +35,7 @@ use node::{Node, Outcome, Reading, Report, Request, SteadyClock, Time};
 use proto::peer::{Region, RegionId, StoreId};
 use proto::scheduler::{Request as ToScheduler, Response as FromScheduler};
 use proto::store::StoreMessage;
+use proto::txn::changes::Query;
 use rand::rngs::SmallRng;
 use wal::ErrFs;
 
@@ -194,16 +195,41 @@ impl Store {
         }
     }
 
+    /// Converts the request of a client.
+    fn request_of(&mut self, call: u64, ask: &Ask) -> Request<u64> {
+        let region = self.route(call, ask);
+        let deadline_ticks = match ask {
+            Ask::Scan(_) => self.deadline_ticks.max(SCAN_TICKS_MIN),
+            _ => self.deadline_ticks,
+        };
+        Request {
+            region,
+            may_redirect: mix(call, 1).is_multiple_of(4),
+            ..Request::new(convert::op(ask), deadline_ticks, call)
+        }
+    }
+
     /// Hands the request of a client to the node.
-    fn submit(&mut self, call: u64, ask: &Ask, request: Request<u64>) {
+    fn submit(&mut self, call: u64, ask: &Ask, request: Request<u64>, query: Option<Box<Query>>) {
         self.suspicions.asked(&request.op);
         if !self.has_rounds {
             self.suspicions.proposes(&self.node);
         }
-        self.ask(call, Some(ask.clone()), request);
+        self.ask_with(call, Some(ask.clone()), request, query);
     }
 
-    fn ask(&mut self, call: u64, ask: Option<Ask>, request: Request<u64>) {
+    /// Hands a request of the store itself to the node.
+    fn ask(&mut self, call: u64, request: Request<u64>) {
+        self.ask_with(call, None, request, None);
+    }
+
+    fn ask_with(
+        &mut self,
+        call: u64,
+        ask: Option<Ask>,
+        request: Request<u64>,
+        query: Option<Box<Query>>,
+    ) {
         let is_wrong = match &request.op {
             node::Op::Admin(request) => self.suspicions.must_refuse(&self.node, request),
             _ => false,
@@ -216,13 +242,13 @@ impl Store {
             }
         };
         let ticks = u64::from(request.deadline_ticks);
-        let kept = self.views.read(request);
+        let kept = if query.is_none() { self.views.read(request) } else { Err(request) };
         let deferred_ticks = if kept.is_ok() { ticks } else { 0 };
         let open = Open { ask, due, deferred_ticks, is_read: false, is_wrong, program: None };
         self.calls.insert(call, open);
         match kept {
             Ok(read) => self.read_kept(read),
-            Err(request) => self.node.request(request),
+            Err(request) => self.node.request_with(request, query),
         }
     }
 
@@ -352,27 +378,21 @@ impl Process for Store {
         {
             return self.ask_scheduler(call, request);
         }
-        let region = self.route(call, ask);
-        let deadline_ticks = match ask {
-            Ask::Scan(_) => self.deadline_ticks.max(SCAN_TICKS_MIN),
-            _ => self.deadline_ticks,
-        };
-        let request = Request {
-            region,
-            may_redirect: mix(call, 1).is_multiple_of(4),
-            ..Request::new(convert::op(ask), deadline_ticks, call)
-        };
-        self.submit(call, ask, request);
+        let request = self.request_of(call, ask);
+        self.submit(call, ask, request, None);
     }
 
     fn request_with(&mut self, call: u64, ask: &Ask, program: bytes::Bytes, clock: Shown) {
-        if let Ask::Commands { .. } = ask {
-            self.clock(clock);
-            let chunk = node::decode_chunk(&program).expect("the client has encoded it");
-            self.submit(call, ask, Request::new(chunk.into(), self.deadline_ticks, call));
-        } else {
-            self.request(call, ask, clock);
-        }
+        self.clock(clock);
+        let request = match ask {
+            Ask::Commands { .. } => {
+                let chunk = node::decode_chunk(&program).expect("the client has encoded it");
+                Request::new(chunk.into(), self.deadline_ticks, call)
+            }
+            _ => self.request_of(call, ask),
+        };
+        let query = matches!(ask, Ask::Request(_)).then(|| Query::of_program(&program));
+        self.submit(call, ask, request, query.flatten().map(Box::new));
         self.calls.entry(call).and_modify(|open| open.program = Some(program));
     }
 

@@ -52,7 +52,7 @@ impl Store {
         let call = OPERATIONS_FROM + self.operations;
         // The node has deadlines of its own for them.
         let deadline_ticks = 110;
-        self.ask(call, None, Request::new(Op::Admin(request), deadline_ticks, call));
+        self.ask(call, Request::new(Op::Admin(request), deadline_ticks, call));
     }
 
     /// Submits a request whose outcome is kept for tests; returns its call id.
@@ -60,7 +60,7 @@ impl Store {
         self.operations += 1;
         let call = PROBES_FROM + self.operations;
         let deadline_ticks = if matches!(op, Op::Admin(_)) { 110 } else { self.deadline_ticks };
-        self.ask(call, None, Request { region, ..Request::new(op, deadline_ticks, call) });
+        self.ask(call, Request { region, ..Request::new(op, deadline_ticks, call) });
         call
     }
 

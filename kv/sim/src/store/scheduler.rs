@@ -265,7 +265,7 @@ impl Store {
         let call = CALLS_FROM + self.scheduling.calls;
         self.scheduling.work.insert(call, work);
         let op = Op::from(Chunk::from(vec![command]));
-        self.ask(call, None, node::Request::new(op, self.deadline_ticks, call));
+        self.ask(call, node::Request::new(op, self.deadline_ticks, call));
     }
 
     /// Handles the outcome of a scheduler's request to its store.

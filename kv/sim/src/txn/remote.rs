@@ -14,7 +14,8 @@ use base64::prelude::*;
 use bytes::Bytes;
 use client::{Cause, Cluster, Error, Pending, Result};
 use proto::store::decode_responses;
-use proto::txn::Read;
+use proto::txn::changes::Query;
+use proto::txn::{self, Read};
 use proto::{ErrorCode, Request, Response};
 use rand::RngExt;
 use rand::rngs::SmallRng;
@@ -247,7 +248,16 @@ impl Cluster for Remote {
     }
 
     fn send_with(&self, scan: Read, program: Bytes) -> Pending<'_, Result<Response>> {
-        Box::pin(self.ask(Request::TxnRead(scan), Some(program)))
+        Box::pin(async move {
+            let is_query = Query::of_program(&program).is_some();
+            let response = self.ask(Request::TxnRead(scan), Some(program)).await?;
+            // Only a leader tells changes. A real client learns the leaders from the scheduler.
+            if is_query && matches!(response, Response::Txn(txn::Response::Pairs { .. })) {
+                let mut state = self.state();
+                state.favourites[0] = state.favourites[0] % state.stores + 1;
+            }
+            Ok(response)
+        })
     }
 
     fn clock(&self) -> Option<Duration> {

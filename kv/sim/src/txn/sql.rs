@@ -24,8 +24,14 @@ const STACK_BYTES: usize = 1 << 20;
 /// Number of sessions of a crowd.
 const CROWD: usize = 5;
 
+/// Number of reads of a session that polls.
+const POLLS: usize = 4;
+
 /// Rows of each table.
 const ROWS: u64 = 4;
+
+/// Sizes of a server's row cache: none, a few blocks of two rows, and room for all rows in small or larger blocks.
+const ROW_CACHES: [usize; 4] = [0, 4 << 10, 16 << 10, 64 << 10];
 
 /// Statements that any number of clients may run, also after one has died among them.
 const SET_UP: [&str; 5] = [
@@ -160,6 +166,7 @@ impl SqlProgram {
         loop {
             match connect(program.cluster.clone()).await {
                 Ok((instance, connection)) => {
+                    instance.set_row_cache(ROW_CACHES[program.host.random(4) as usize]);
                     return SqlProgram { program: program.into(), instance, connection, number: 0 };
                 }
                 Err(_) => program.host.pause(THINK).await,
@@ -183,7 +190,7 @@ impl SqlProgram {
     async fn transact(&mut self) -> sql::Result<()> {
         self.begin();
         let id = self.random(ROWS);
-        let steps = match self.random(40) {
+        let steps = match self.random(44) {
             0 => {
                 // Nobody holds a safe point, so this also fails transactions that are still open.
                 let transactions = Transactions::new(self.program.cluster.clone());
@@ -206,6 +213,10 @@ impl SqlProgram {
             }
             20..27 => return self.appends().await,
             27..32 => return self.transfer().await,
+            32..36 => {
+                self.poll_beside_append(id).await?;
+                Vec::new()
+            }
             _ => {
                 self.tend_family().await?;
                 Vec::new()
@@ -245,6 +256,35 @@ impl SqlProgram {
         };
         // A witness that fails stays in the log as aborted.
         join(self.autocommit(id, true), read_twice).await.0
+    }
+
+    /// Appends to a list while several sessions read again and again, so that they share the refreshes of the row cache.
+    async fn poll_beside_append(&self, id: u64) -> sql::Result<()> {
+        let (mut writer, mut polls) = (self.another_session().await?, Vec::new());
+        for _ in 0..3 {
+            let mut reader = self.another_session().await?;
+            polls.push(async move {
+                for _ in 0..POLLS {
+                    reader.begin();
+                    let steps = match reader.random(4) {
+                        0 => reader.scan().await?,
+                        1 => vec![reader.balances(reader.any_total()).await?],
+                        _ => vec![reader.read(id, "").await?],
+                    };
+                    reader.note(Outcome::Committed, steps);
+                    reader.program.host.pause(reader.random(THINK / 8)).await;
+                }
+                sql::Result::<()>::Ok(())
+            });
+        }
+        let write = async move {
+            writer.program.host.pause(writer.random(THINK / 4)).await;
+            writer.begin();
+            writer.autocommit(id, writer.random(3) > 0).await
+        };
+        // Errors are recorded in the log.
+        let _ = join(write, join_all(polls)).await;
+        Ok(())
     }
 
     async fn another_session(&self) -> sql::Result<SqlProgram> {
