@@ -158,28 +158,41 @@ impl RowCache {
         }
     }
 
-    /// Waits until a mirror serves a moment, or is dropped.
-    pub(super) async fn refresh(&self, mirror: &Arc<Mirror>, at: Moment) {
-        let Some(turn) = mirror.await_turn(at).await else { return };
-        let number = self.refreshes.fetch_add(1, Ordering::SeqCst) + 1;
-        let (query, ts) = turn.query(TABLES);
-        let changes = self.ask(&mirror.range.start, &query, ts).await;
-        if !changes.is_some_and(|changes| turn.apply(changes, ts, number)) {
-            self.remove(mirror);
+    /// Waits until a mirror serves a moment, or is dropped. Fails if its region has not answered in time: the caller's own read
+    /// would wait as long again.
+    pub(super) async fn refresh(&self, mirror: &Arc<Mirror>, at: Moment) -> client::Result<()> {
+        if let Some(turn) = mirror.await_turn(at).await {
+            let number = self.refreshes.fetch_add(1, Ordering::SeqCst) + 1;
+            let (query, ts) = turn.query(TABLES);
+            let answer = self.ask(&mirror.range.start, &query, ts).await;
+            let changes = answer.unwrap_or_else(|error| {
+                mirror.outage.get_or_init(|| error);
+                None
+            });
+            if !changes.is_some_and(|changes| turn.apply(changes, ts, number)) {
+                self.remove(mirror);
+            }
+            drop(turn);
+            self.evict();
         }
-        drop(turn);
-        self.evict();
+        mirror.outage.get().cloned().map_or(Ok(()), Err)
     }
 
-    /// Sends a query to the leader of a key. After an error, the reads that go to the stores instead report it.
-    async fn ask(&self, key: &Bytes, query: &Query, ts: Option<Timestamp>) -> Option<Changes> {
+    /// Sends a query to the leader of a key. Returns `None` if the store does not tell the changes.
+    async fn ask(
+        &self,
+        key: &Bytes,
+        query: &Query,
+        ts: Option<Timestamp>,
+    ) -> client::Result<Option<Changes>> {
         self.counts.refreshes.inc();
         let (start, end) = (key.clone(), Some([key, &[0][..]].concat().into()));
         let point = ReadPoint::at(ts.unwrap_or(ReadPoint::LATEST));
         let scan = Read::Scan { start, end, limit: 1, reverse: false, keys_only: true, point };
         match self.cluster.send_with(scan, query.to_program()).await {
-            Ok(Response::Txn(response)) => Changes::of_response(&response),
-            _ => None,
+            Ok(Response::Txn(response)) => Ok(Changes::of_response(&response)),
+            Ok(_) | Err(client::Error::Rejected(_)) => Ok(None),
+            Err(error) => Err(error),
         }
     }
 

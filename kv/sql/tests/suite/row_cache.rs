@@ -154,6 +154,26 @@ fn a_new_leader_empties_the_cache() {
 }
 
 #[test]
+fn a_statement_waits_only_once_for_a_silent_store() {
+    let ((stores, _), lost) = (table(100), Arc::new(AtomicUsize::new(0)));
+    let counted = lost.clone();
+    let server = stores.server(Options::default(), move |event| match event {
+        Event::Send(Request::TxnRead(_)) if counted.load(Ordering::Relaxed) > 0 => {
+            counted.fetch_add(1, Ordering::Relaxed);
+            false
+        }
+        event => matches!(event, Event::Send(_)),
+    });
+    server.set_row_cache(64 << 10);
+    let (mut session, query) = (connect(&server), "SELECT v FROM t WHERE id = 1");
+    assert_eq!(run(&mut session, query), "1");
+    lost.store(1, Ordering::Relaxed);
+    assert!(run(&mut session, query).starts_with("error"));
+    assert_eq!(lost.swap(0, Ordering::Relaxed), 2);
+    assert_eq!(run(&mut session, query), "1");
+}
+
+#[test]
 fn it_keeps_its_size_and_its_hot_rows_while_others_pass_through() {
     let (stores, _) = table(3000);
     let mut cached = Cached::new(&stores, 32 << 10);

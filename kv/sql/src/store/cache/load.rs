@@ -55,7 +55,7 @@ impl Load {
         if let Some(known) = cache.mirror_at(Bound::Included(key)) {
             return Some(known);
         }
-        let changes = cache.ask(key, &Query::new(TABLES), None).await?;
+        let changes = cache.ask(key, &Query::new(TABLES), None).await.ok()??;
         let changes = Some(changes).filter(|it| it.range.contains(key))?;
         let (range, bytes) = (changes.range.clone(), cache.bytes.clone());
         let mirror =

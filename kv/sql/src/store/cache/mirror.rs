@@ -4,6 +4,7 @@
 //! interrupted, and then another one takes over.
 
 use std::ops::Range;
+use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
 
 use bytes::Bytes;
@@ -36,6 +37,8 @@ pub(in crate::store) enum Moment {
 
 pub(in crate::store) struct Mirror {
     pub(super) range: Range<Bytes>,
+    /// The error of its last refresh, if that got no answer.
+    pub(super) outage: OnceLock<client::Error>,
     state: RwLock<State>,
     is_refreshing: AtomicBool,
     refreshed: Notify,
@@ -70,6 +73,7 @@ impl Mirror {
         Mirror {
             range,
             state: RwLock::new(State { contents, position, settled, refresh: 0, overtaking: None }),
+            outage: OnceLock::new(),
             is_refreshing: AtomicBool::new(false),
             refreshed: Notify::new(),
             wanted: AtomicU64::new(0),

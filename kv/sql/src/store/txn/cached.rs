@@ -44,8 +44,7 @@ impl Txn {
             && take(may_wait)
         {
             self.requests += 1;
-            let refresh = self.store.cache.refresh(mirror, moment);
-            self.options.interrupt.block_on(&self.store.runtime, refresh)?;
+            self.wait(self.store.cache.refresh(mirror, moment))?;
             found = self.store.cache.read(read, moment);
         }
         match found {
