@@ -125,6 +125,7 @@ pub const PRODUCT: &[&str] = &[
     "the source of a merge gets its last entries from the target",
     "two regions are merged",
     // node
+    "a client asks for changes in a journal that has ended",
     "a client names a region that another store leads",
     "a client names a region that is not here",
     "a decided chunk is left to be settled later",
@@ -147,6 +148,7 @@ pub const PRODUCT: &[&str] = &[
     "a proposal is refused, and routed again",
     "a proposal is routed to a region that has split off",
     "a proposed write is given up",
+    "a query for changes goes past a prewrite in flight",
     "a read goes elsewhere with its region",
     "a read goes past prewrites of other keys",
     "a read holds its keys since they keep changing",
