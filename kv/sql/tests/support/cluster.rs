@@ -193,6 +193,26 @@ impl Stores {
         ::txn::describe_changes(&*view, changes, written.as_deref(), Timestamp(0)).expect("memory")
     }
 
+    fn schedule(&self, request: scheduler::Request, now: Timestamp) -> scheduler::Response {
+        match request {
+            scheduler::Request::Wait(wait) => {
+                let mut waits = self.waits.lock();
+                let path =
+                    std::iter::successors(waits.get(&wait.holder), |it| waits.get(&it.holder));
+                if let Some(last) = path.clone().position(|it| it.holder == wait.waiter) {
+                    return scheduler::Response::Deadlock(path.take(last + 1).cloned().collect());
+                }
+                waits.insert(wait.waiter, wait);
+                scheduler::Response::Done
+            }
+            scheduler::Request::SafePoints => {
+                let (safe_point, services) = (*self.safe_point.lock(), Vec::new());
+                scheduler::Response::SafePoints(scheduler::SafePoints { safe_point, services })
+            }
+            _ => scheduler::Response::Timestamps { first: now, count: 1 },
+        }
+    }
+
     fn answer(&self, request: Request, program: Option<Bytes>) -> Response {
         let mut now = self.now.lock();
         let view = self.engine.view().expect("a view");
@@ -205,27 +225,7 @@ impl Stores {
                 let changes = self.changes(&start, query);
                 Response::Txn(changes.map_or(txn::Response::Done, |it| it.to_response()))
             }
-            Request::Scheduler(scheduler::Request::Wait(wait)) => {
-                let mut waits = self.waits.lock();
-                let path =
-                    std::iter::successors(waits.get(&wait.holder), |it| waits.get(&it.holder));
-                if let Some(last) = path.clone().position(|it| it.holder == wait.waiter) {
-                    let cycle = path.take(last + 1).cloned().collect();
-                    return Response::Scheduler(scheduler::Response::Deadlock(cycle));
-                }
-                waits.insert(wait.waiter, wait);
-                Response::Scheduler(scheduler::Response::Done)
-            }
-            Request::Scheduler(scheduler::Request::SafePoints) => {
-                let points = scheduler::SafePoints {
-                    safe_point: *self.safe_point.lock(),
-                    services: Vec::new(),
-                };
-                Response::Scheduler(scheduler::Response::SafePoints(points))
-            }
-            Request::Scheduler(_) => {
-                Response::Scheduler(scheduler::Response::Timestamps { first: *now, count: 1 })
-            }
+            Request::Scheduler(request) => Response::Scheduler(self.schedule(request, *now)),
             Request::TxnRead(mut read) => {
                 let mut reduced = None;
                 if let txn::Read::Scan { limit, .. } = &mut read {
@@ -251,7 +251,10 @@ impl Stores {
                 match &mut write {
                     txn::Write::PessimisticLock(lock) => lock.ttl_ms = LOCK_TTL_MS,
                     txn::Write::CheckTxnStatus(_) => {}
-                    txn::Write::DestroyRange { .. } => self.change_leaders(),
+                    txn::Write::DestroyRange { .. } => {
+                        self.change_leaders();
+                        self.changed.notify_waiters();
+                    }
                     txn::Write::Prewrite(prewrite) => {
                         prewrite.ttl_ms = LOCK_TTL_MS;
                         let keys = prewrite.mutations.iter().map(|it| it.key.clone());
