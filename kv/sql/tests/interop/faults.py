@@ -1,5 +1,5 @@
-"""A bank and appends to lists through three SQL servers, while servers, stores and the scheduler are killed and an
-index is built and dropped: `make faults-sql`. MINUTES sets the duration, SEED the choices."""
+"""A bank, appends to lists and cached reads through three SQL servers, while servers, stores and the scheduler are
+killed and an index is built and dropped: `make faults-sql`. MINUTES sets the duration, SEED the choices."""
 
 import collections
 import concurrent.futures
@@ -14,12 +14,14 @@ import pymysql
 
 from cluster import Cluster, query
 
-ACCOUNTS, LISTS, BALANCE = 20, 4, 100
+ACCOUNTS, LISTS, BALANCE, NOTICES = 20, 4, 100, 10
 # Errors after which a transaction has had no effect, and after which a commit may have had one.
 FAILED, UNKNOWN = {1030, 1205, 1213, 2003}, {1180, 2006, 2013}
 
 Txn = collections.namedtuple("Txn", "id work outcome seen")
 ids, history, stop = itertools.count(1), [], threading.Event()
+# The last acknowledged version of each notice, and the hits that row caches have reported.
+published, cache_hits = [0] * NOTICES, []
 
 
 def transfer(db, rng, txn):
@@ -47,6 +49,25 @@ def append(db, rng, txn):
     for key in sorted(written):
         query(db, f"INSERT INTO list VALUES ({key}, {txn}) ON DUPLICATE KEY UPDATE items = CONCAT(items, ' {txn}')")
     return {key: found[key] for key in read}, written
+
+
+def publish(db, rng, txn):
+    notice = rng.randrange(NOTICES)
+    query(db, f"UPDATE notice SET version = {txn} WHERE id = {notice}")
+    db.commit()
+    published[notice] = txn
+    stop.wait(0.02)
+
+
+def look(db, rng, _):
+    """Reads notices far more often than they change, so that they are cached."""
+    for _ in range(50):
+        known, condition = list(published), rng.choice(["=", "<="])
+        for notice, version in query(db, f"SELECT * FROM notice WHERE id {condition} {rng.randrange(NOTICES)}"):
+            assert version >= known[notice], f"a stale read: notice {notice} is at {known[notice]}, not at {version}"
+        db.commit()
+    cache_hits.append(int(query(db, "SHOW STATUS LIKE 'Tinysql_row_cache_hits'")[0][1]))
+    stop.wait(0.02)
 
 
 def reindex(db, rng, _):
@@ -125,7 +146,10 @@ def main(cluster, rng, seconds):
         query(db, "CREATE TABLE ledger (txn INT, account INT, amount INT, UNIQUE (account, txn))")
         query(db, "CREATE TABLE list (id INT PRIMARY KEY, items TEXT)")
         query(db, "INSERT INTO account VALUES " + ",".join(f"({id}, {BALANCE})" for id in range(ACCOUNTS)))
-    works, kills, end = [transfer] * 3 + [append] * 2 + [audit, reindex], 0, time.monotonic() + seconds
+        query(db, "CREATE TABLE notice (id INT PRIMARY KEY, version INT)")
+        query(db, "INSERT INTO notice VALUES " + ",".join(f"({id}, 0)" for id in range(NOTICES)))
+    works = [transfer] * 3 + [append] * 2 + [audit, reindex, publish, look, look]
+    kills, end = 0, time.monotonic() + seconds
     with concurrent.futures.ThreadPoolExecutor(len(works)) as pool:
         clients = [pool.submit(client, servers, work, random.Random(rng.random())) for work in works]
         try:
@@ -149,7 +173,8 @@ def main(cluster, rng, seconds):
         check_bank(db)
         check_lists(db)
     assert not any("panicked" in server.log.read_text() for server in servers), "a session has panicked"
-    print(f"{kills} processes killed; nothing lost, nothing torn")
+    assert any(cache_hits) and any(published), "no read was cached, or no notice has changed"
+    print(f"{kills} processes killed; nothing lost, torn or stale; up to {max(cache_hits)} cached reads in a server")
 
 
 with Cluster() as processes:
