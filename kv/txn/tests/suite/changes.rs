@@ -8,7 +8,7 @@ use crate::store::{Store, b, commit, delete, keys, lock, prewrite, put, rollback
 fn describe(store: &Store, in_flight: &[&str], written: Option<&[Bytes]>) -> Option<Changes> {
     let mut changes = Changes::new(b("b")..b("x"), Position::new(1, 1, 0));
     changes.pending = keys(in_flight);
-    txn::describe_changes(&*store.view(), changes, written, ts(5)).unwrap()
+    txn::describe_changes(&*store.view(), changes, written, ts(5)).expect("memory is readable")
 }
 
 fn newest(key: &str, value: Option<&str>, since: u64) -> Newest {
