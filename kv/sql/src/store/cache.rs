@@ -11,8 +11,9 @@
 //! [changes](proto::txn::changes) that its leader reports. One such request serves all reads of the region by all sessions that
 //! began before it, so a transaction needs one for each region instead of one for each read. Writers never wait for a cache.
 //!
-//! A [`Budget`] limits the work that is spent on copies which nobody uses.
+//! A [`Budget`], and an [`account`] for each region, limit the work that is spent on copies which save nothing.
 
+mod account;
 mod block;
 mod budget;
 mod contents;

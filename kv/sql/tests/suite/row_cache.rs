@@ -63,8 +63,10 @@ fn table(rows: usize) -> (Arc<Stores>, Session) {
 /// Returns a server that has all 100 rows of the table in its cache.
 fn warm(stores: &Arc<Stores>) -> Cached {
     let mut cached = Cached::new(stores, 64 << 10);
+    cached.run("BEGIN");
     cached.select(0..=100);
     (0..100).for_each(|u| drop(cached.run(&format!("SELECT v FROM t WHERE u = {u}"))));
+    cached.run("COMMIT");
     cached
 }
 
@@ -84,6 +86,19 @@ fn a_transaction_needs_one_request_for_all_its_reads_of_a_region() {
     ] {
         assert_eq!(cached.run(query), (result.to_owned(), reads), "{query}");
     }
+}
+
+#[test]
+fn lone_reads_rarely_pay_for_a_refresh_but_a_transaction_does_at_its_second() {
+    let (stores, _) = table(100);
+    let mut cached = Cached::new(&stores, 128 << 20);
+    cached.select(0..100);
+    let hits = status(&mut cached.session, "hits");
+    cached.select((0..1000).map(|it| it % 100));
+    let hits = status(&mut cached.session, "hits") - hits;
+    assert!((16..100).contains(&hits), "{hits} refreshes for one read each");
+    cached.run("BEGIN");
+    assert_eq!(cached.select(0..100), 2);
 }
 
 #[test]
@@ -182,7 +197,9 @@ fn it_keeps_its_size_and_its_hot_rows_while_others_pass_through() {
         cached.select([id]);
         assert!(status(&mut cached.session, "bytes") <= 32 << 10);
         let hits = status(&mut cached.session, "hits");
+        cached.run("BEGIN");
         cached.select(0..10);
+        cached.run("COMMIT");
         assert_eq!(status(&mut cached.session, "hits"), hits + 10, "after row {id}");
     }
     assert!(status(&mut cached.session, "bytes") > 30 << 10);

@@ -12,7 +12,7 @@ pub(super) type Cost = i64;
 pub(super) const REQUEST: Cost = 32;
 
 /// The cost of a refresh, and of each key that it reports.
-pub(super) const REFRESH: Cost = 24;
+pub(super) const REFRESH: Cost = 40;
 pub(super) const CHANGED_KEY: Cost = 2;
 
 /// The cost of a load, beside its bytes.
@@ -85,6 +85,11 @@ impl Budget {
 /// Only some misses load a block. So a few reads load nothing, and the keys that are missed most often come first.
 fn misses_per_load(side_rows: usize) -> i64 {
     side_rows.div_ceil(8) as i64
+}
+
+/// Returns the cost of a request for a number of rows.
+pub(super) fn of_read(rows: usize) -> Cost {
+    REQUEST + (rows / 2) as Cost
 }
 
 /// Returns the cost of reading and sending bytes.

@@ -28,7 +28,7 @@ pub(in crate::store) struct Contents {
 pub(in crate::store) enum Unserved {
     /// A block around this key is missing.
     Absent(Bytes),
-    /// A key is pending or newer than the snapshot, or the read is too long.
+    /// A key is pending or newer than the snapshot, the read is too long, or its region [rests](super::account).
     Unfit,
 }
 
@@ -41,6 +41,9 @@ pub(in crate::store) trait CachedRead {
 
     /// Reads at a timestamp. The result holds only if the contents were refreshed for that.
     fn run(&self, contents: &Contents, ts: Timestamp) -> Result<Self::Output, Unserved>;
+
+    /// Returns the number of rows of a result.
+    fn rows(output: &Self::Output) -> usize;
 }
 
 /// The first pairs of a range, or its last ones in descending order.
@@ -160,6 +163,10 @@ impl CachedRead for &[Bytes] {
         };
         self.iter().map(value).collect()
     }
+
+    fn rows(values: &Self::Output) -> usize {
+        values.len()
+    }
 }
 
 impl CachedRead for Extent<'_> {
@@ -186,6 +193,10 @@ impl CachedRead for Extent<'_> {
         let mut pairs = Vec::with_capacity(rows.len());
         pairs.extend(rows.into_iter().filter_map(Row::pair));
         Ok(Page { pairs, next: (border != last).then_some(border) })
+    }
+
+    fn rows(page: &Page) -> usize {
+        page.pairs.len()
     }
 }
 

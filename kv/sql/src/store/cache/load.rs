@@ -10,6 +10,7 @@ use expr::program::Program;
 use futures_util::future::try_join;
 use proto::txn::changes::Query;
 
+use super::account::Account;
 use super::block::Block;
 use super::budget::{self, Budget};
 use super::contents::Contents;
@@ -57,9 +58,10 @@ impl Load {
         }
         let changes = cache.ask(key, &Query::new(TABLES), None).await.ok()??;
         let changes = Some(changes).filter(|it| it.range.contains(key))?;
-        let (range, bytes) = (changes.range.clone(), cache.bytes.clone());
-        let mirror =
-            Arc::new(Mirror::new(changes, Contents::new(range, 2 * budget.side_rows, bytes)));
+        let block_rows = 2 * budget.side_rows;
+        let contents = Contents::new(changes.range.clone(), block_rows, cache.bytes.clone());
+        // The rests of a tiny cache, as in a simulation, are as short as its blocks.
+        let mirror = Arc::new(Mirror::new(changes, contents, Account::new(block_rows)));
         cache.insert(mirror.clone());
         Some(mirror)
     }

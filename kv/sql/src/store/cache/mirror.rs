@@ -5,7 +5,7 @@
 
 use std::ops::Range;
 use std::sync::OnceLock;
-use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use bytes::Bytes;
 use client::Timestamp;
@@ -15,13 +15,10 @@ use proto::txn::changes::{Changes, Newest, Position, Query};
 use tokio::runtime::Handle;
 use tokio::sync::Notify;
 
+use super::account::Account;
 use super::block::Block;
-use super::budget::{self, CHANGED_KEY, Cost, REFRESH, REQUEST};
+use super::budget::{self, CHANGED_KEY, Cost, REQUEST};
 use super::contents::{CachedRead, Contents, Unserved};
-
-/// Limits of a mirror's balance. Below the first it is dropped, and the second lets that happen soon after the load has changed.
-const BALANCE_MIN: Cost = -16 * REQUEST;
-const BALANCE_MAX: Cost = 4096 * REQUEST;
 
 /// Maximum cost of the changes that are kept for a block that is being loaded.
 const OVERTAKING_MAX: Cost = 1024 * REQUEST;
@@ -44,8 +41,7 @@ pub(in crate::store) struct Mirror {
     refreshed: Notify,
     /// The latest snapshot for which a reader has waited.
     wanted: AtomicU64,
-    /// The savings of its hits and an advance for each block, less the costs of its refreshes.
-    balance: AtomicI64,
+    account: Account,
 }
 
 struct State {
@@ -67,6 +63,7 @@ impl Mirror {
     pub(super) fn new(
         Changes { range, position, pending, .. }: Changes,
         mut contents: Contents,
+        account: Account,
     ) -> Mirror {
         contents.pending = pending;
         let (position, settled) = (Some(position), Timestamp::default());
@@ -77,7 +74,7 @@ impl Mirror {
             is_refreshing: AtomicBool::new(false),
             refreshed: Notify::new(),
             wanted: AtomicU64::new(0),
-            balance: AtomicI64::new(0),
+            account,
         }
     }
 
@@ -88,19 +85,16 @@ impl Mirror {
         at: Moment,
     ) -> Result<Option<R::Output>, Unserved> {
         let state = self.state.read();
-        let ts = if let Moment::At(ts) = at { ts } else { ReadPoint::LATEST };
-        let output = read.run(&state.contents, ts)?;
+        let snapshot = if let Moment::At(ts) = at { Some(ts) } else { None };
         let is_hit = state.serves(at);
+        if !is_hit && self.account.turns_away(snapshot) {
+            return Err(Unserved::Unfit);
+        }
+        let output = read.run(&state.contents, snapshot.unwrap_or(ReadPoint::LATEST))?;
         if is_hit {
-            self.earn(REQUEST);
+            self.account.note_hit(budget::of_read(R::rows(&output)));
         }
         Ok(is_hit.then_some(output))
-    }
-
-    fn earn(&self, saving: Cost) {
-        if self.balance.load(Ordering::Relaxed) < BALANCE_MAX {
-            self.balance.fetch_add(saving, Ordering::Relaxed);
-        }
     }
 
     /// Waits until the caller has to send a refresh for a moment. Returns `None` once that is unnecessary.
@@ -143,7 +137,7 @@ impl Mirror {
         let mut state = self.state.write();
         if let Some(((changes, _), block)) = state.overtaking.take().zip(block) {
             // The changes of the whole region cost as much while few blocks are there to make up for them.
-            self.earn(budget::of_load(block.bytes()));
+            self.account.earn(budget::of_load(block.bytes()));
             let range = block.range.clone();
             state.contents.insert(block);
             let missed = changes.into_iter().filter(|it| range.contains(&it.key));
@@ -164,7 +158,7 @@ impl Mirror {
         let mut state = self.state.write();
         (state.position, state.overtaking) = (None, None);
         state.contents.clear();
-        self.balance.load(Ordering::Relaxed)
+        self.account.balance()
     }
 }
 
@@ -191,20 +185,20 @@ impl Turn<'_> {
         let Changes { position, pending, versions, .. } = changes;
         let bytes = versions.iter().filter_map(|it| it.value.as_ref()).map(Bytes::len).sum();
         let keys = (versions.len() + pending.len()) as Cost;
-        let cost = REFRESH + keys * CHANGED_KEY + budget::of_bytes(bytes);
+        let cost = keys * CHANGED_KEY + budget::of_bytes(bytes);
         let state = &mut *self.0.state.write();
         if state.position.is_none() {
             return false;
         }
         if let Some((changes, total)) = &mut state.overtaking {
             changes.extend_from_slice(&versions);
-            *total += cost - REFRESH;
+            *total += cost;
         }
         state.overtaking.take_if(|it| it.1 > OVERTAKING_MAX);
         versions.into_iter().for_each(|row| state.contents.set(row));
         (state.contents.pending, state.position, state.refresh) = (pending, Some(position), number);
         state.settled = state.settled.max(ts.unwrap_or_default());
-        self.0.balance.fetch_sub(cost, Ordering::Relaxed) - cost >= BALANCE_MIN
+        self.0.account.note_refresh(cost)
     }
 }
 
