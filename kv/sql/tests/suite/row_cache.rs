@@ -99,6 +99,10 @@ fn lone_reads_rarely_pay_for_a_refresh_but_a_transaction_does_at_its_second() {
     assert!((16..100).contains(&hits), "{hits} refreshes for one read each");
     cached.run("BEGIN");
     assert_eq!(cached.select(0..100), 2);
+    let mut pair =
+        || cached.run("BEGIN; SELECT v FROM t WHERE id = 1; SELECT v FROM t WHERE id = 2").1;
+    let reads: Vec<usize> = (0..400).map(|_| pair()).collect();
+    assert!(reads[300..].iter().sum::<usize>() < 110, "two reads end the rest: {reads:?}");
 }
 
 #[test]

@@ -53,8 +53,12 @@ impl Account {
 
     /// Accounts for a refresh whose changes have a cost. Returns whether the rows are worth keeping.
     pub(super) fn note_refresh(&self, changes: Cost) -> bool {
-        let ends_trial = (self.refreshes.fetch_add(1, Relaxed) + 1) % TRIAL_REFRESHES == 0;
-        if ends_trial && self.saved.swap(0, Relaxed) < TRIAL_REFRESHES * REFRESH {
+        if self.rest_left.load(Relaxed) > 0 {
+            // The reads that are turned away would have shared it, so it says nothing about the next trial.
+            self.saved.store(0, Relaxed);
+        } else if (self.refreshes.fetch_add(1, Relaxed) + 1) % TRIAL_REFRESHES == 0
+            && self.saved.swap(0, Relaxed) < TRIAL_REFRESHES * REFRESH
+        {
             self.rest_left.store(self.rest_reads, Relaxed);
         }
         self.balance.fetch_sub(REQUEST + changes, Relaxed);
