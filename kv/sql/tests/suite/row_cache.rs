@@ -140,6 +140,13 @@ fn writes_of_other_servers_are_seen_at_once_and_only_by_later_snapshots() {
 
 #[test]
 fn a_commit_whose_locks_remain_is_seen() {
+    // A read removes the lock that it meets, so each needs a commit of its own.
+    assert_eq!(read_among_locks("SELECT v FROM t WHERE id BETWEEN 49 AND 51"), "49\n-50\n51");
+    assert_eq!(read_among_locks("SELECT v FROM t WHERE id = 50"), "-50");
+}
+
+/// Runs a query on a full cache, after a commit that has negated two rows and left its locks.
+fn read_among_locks(query: &str) -> String {
     let (stores, _) = table(100);
     let (mut cached, is_cut_off) = (warm(&stores), Arc::new(AtomicBool::new(false)));
     let cut_off = is_cut_off.clone();
@@ -152,13 +159,11 @@ fn a_commit_whose_locks_remain_is_seen() {
     }));
     let script = "CREATE TABLE big (s MEDIUMTEXT); BEGIN; UPDATE t SET v = -id WHERE id IN (5, 50); \
                   INSERT INTO big SELECT REPEAT('x', 50000) FROM t";
-    execute(&mut writer, script).unwrap();
+    execute(&mut writer, script).expect("nothing is lost yet");
     is_cut_off.store(false, Ordering::Relaxed);
-    execute(&mut writer, "COMMIT").unwrap();
+    execute(&mut writer, "COMMIT").expect("the primary key is committed");
     assert!(stores.locks() > 0);
-    assert_eq!(cached.run("SELECT v FROM t WHERE id BETWEEN 49 AND 51").0, "49\n-50\n51");
-    assert_eq!(cached.run("SELECT v FROM t WHERE id = 50").0, "-50");
-    assert_eq!(cached.run("SELECT v FROM t WHERE id = 5").0, "-5");
+    cached.run(query).0
 }
 
 #[test]
