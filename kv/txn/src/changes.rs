@@ -3,14 +3,13 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
-use engine::{Cf, Direction, View};
+use engine::View;
 use proto::txn::changes::{Changes, Newest, PENDING_MAX};
 use proto::txn::keys::KEY_BYTES_MAX;
-use proto::txn::{LockKind, ReadPoint, RecordKind, Timestamp};
+use proto::txn::{LockKind, ReadPoint, RecordKind, Response, Timestamp};
 
-use crate::keys::{invalid, range_of, user_key};
-use crate::lock::Lock;
 use crate::mvcc::Reader;
+use crate::read::scan_locks;
 
 /// Maximum bytes of the keys and values of an answer.
 const BYTES_MAX: usize = 4 << 20;
@@ -30,21 +29,17 @@ pub fn describe_changes(
     let is_wanted = |key: &Bytes| range.contains(key) && key.len() <= KEY_BYTES_MAX;
     let mut pending: BTreeSet<Bytes> = changes.pending.drain(..).filter(is_wanted).collect();
     if written.is_none() {
-        let locks =
-            view.iter(Cf::Lock, range_of(&range.start, Some(&range.end)), Direction::Forward);
-        for (count, pair) in locks.enumerate() {
-            let (key, lock) = pair?;
-            if count == PENDING_MAX {
-                return Ok(None);
-            }
-            if changes_key(&Lock::decode(&lock).ok_or_else(|| invalid("a lock"))?) {
-                pending.insert(user_key(&key)?);
-            }
-        }
+        let bounds = (&range.start, Some(&range.end));
+        let Response::Locks { locks, next: None } =
+            scan_locks(view, bounds, PENDING_MAX as u32, ReadPoint::LATEST)?
+        else {
+            return Ok(None);
+        };
+        pending.extend(locks.into_iter().filter(|it| changes_key(it.kind)).map(|it| it.key));
     }
     let mut bytes = 0;
     for key in written.into_iter().flatten().filter(|it| is_wanted(it)).collect::<BTreeSet<_>>() {
-        if pending.contains(key) || reader.lock(key)?.as_ref().is_some_and(changes_key) {
+        if pending.contains(key) || reader.lock(key)?.is_some_and(|it| changes_key(it.kind)) {
             pending.insert(key.clone());
             continue;
         }
@@ -60,8 +55,8 @@ pub fn describe_changes(
     Ok((changes.pending.len() <= PENDING_MAX && bytes <= BYTES_MAX).then_some(changes))
 }
 
-fn changes_key(lock: &Lock) -> bool {
-    matches!(lock.kind, LockKind::Put | LockKind::Delete)
+fn changes_key(kind: LockKind) -> bool {
+    matches!(kind, LockKind::Put | LockKind::Delete)
 }
 
 fn newest(reader: Reader<'_>, key: &Bytes, safe_point: Timestamp) -> engine::Result<Newest> {

@@ -58,7 +58,7 @@ fn batch_get(reader: Reader<'_>, keys: &[Bytes], point: &ReadPoint) -> Result<Re
 }
 
 /// Finds the locks of transactions up to `max_ts`.
-fn scan_locks(
+pub(crate) fn scan_locks(
     view: &dyn View,
     (start, end): (&Bytes, Option<&Bytes>),
     limit: u32,

@@ -164,7 +164,7 @@ impl RowCache {
     pub(super) async fn refresh(&self, mirror: &Arc<Mirror>, at: Moment) -> client::Result<()> {
         if let Some(turn) = mirror.await_turn(at).await {
             let number = self.refreshes.fetch_add(1, Ordering::SeqCst) + 1;
-            let (query, ts) = turn.query(TABLES);
+            let (query, ts) = turn.query();
             let answer = self.ask(&mirror.range.start, &query, ts).await;
             let changes = answer.unwrap_or_else(|error| {
                 mirror.outage.get_or_init(|| error);

@@ -486,10 +486,11 @@ impl RaftThread {
     }
 }
 
-#[cfg(test)]
-mod tests;
-
+/// Passes a request to the node, with its query for changes if it has one.
 fn submit(node: &mut Node<Reply>, mut request: Request<Reply>) {
     let query = request.reply.take_query();
     node.request_with(request, query);
 }
+
+#[cfg(test)]
+mod tests;

@@ -114,7 +114,7 @@ impl Contents {
     pub(super) fn evict_from(&mut self, key: &Bytes) -> Bytes {
         let unused = self.blocks.range::<Bytes, _>(key..).find(|it| !it.1.take_use());
         let evicted = unused.map(|it| it.0.clone()).and_then(|start| self.take(&start));
-        Bytes::copy_from_slice(evicted.as_ref().map_or(&self.range.end, |it| &it.range.end))
+        evicted.map_or_else(|| self.range.end.clone(), |it| it.range.end)
     }
 
     pub(super) fn clear(&mut self) {

@@ -15,6 +15,7 @@ use proto::txn::changes::{Changes, Newest, Position, Query};
 use tokio::runtime::Handle;
 use tokio::sync::Notify;
 
+use super::TABLES;
 use super::account::Account;
 use super::block::Block;
 use super::budget::{self, CHANGED_KEY, Cost, REQUEST};
@@ -172,9 +173,9 @@ impl State {
 }
 
 impl Turn<'_> {
-    /// Returns the query for a range, and its timestamp if a reader needs one.
-    pub(super) fn query(&self, range: Range<Bytes>) -> (Query, Option<Timestamp>) {
-        let (state, mut query) = (self.0.state.read(), Query::new(range));
+    /// Returns the query of the refresh, and its timestamp if a reader needs one.
+    pub(super) fn query(&self) -> (Query, Option<Timestamp>) {
+        let (state, mut query) = (self.0.state.read(), Query::new(TABLES));
         (query.since, query.pending) = (state.position, state.contents.pending.clone());
         let wanted = Timestamp(self.0.wanted.load(Ordering::SeqCst));
         (query, (wanted > state.settled).then_some(wanted))
