@@ -159,8 +159,7 @@ impl Instance {
         self.store.memory.resize(bytes);
     }
 
-    /// Sets the bytes of the rows and index entries that it keeps for plain reads, which stay as current as those of the stores.
-    /// The default is none. It has no effect after the first call.
+    /// Turns on the row cache with a size in bytes; 0 leaves it off, which is the default. Once it is on, its size stays.
     pub fn set_row_cache(&self, bytes: usize) {
         self.store.cache.enable(bytes);
     }

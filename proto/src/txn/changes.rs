@@ -1,16 +1,16 @@
-//! The changes of a region since a client last asked, by which the client keeps copies of its keys current.
+//! Queries for the changes of a region, with which a client keeps its copies of keys current.
 //!
 //! ```text
 //!  client ── a scan at timestamp T, whose program is a Query ──> leader: a read index, then its journal and a view
 //!  client <───────────────────── Changes, as `Values` ─────────
 //! ```
 //!
-//! The first key of the scan selects the region. The answer is of a moment after the query's arrival. A key of its range that
-//! it does not name has the same newest version as at the query's position. Unless a key is pending, it will have no further
-//! commit at T or before.
+//! The first key of the scan selects the region. The answer describes the region at some moment after the query arrived. If it
+//! omits a key of its range, that key has not changed since the query's position. Only pending keys can still get a commit
+//! at T or before.
 //!
-//! A query travels as a [program](super::pushdown), so a store may ignore it, and answer the scan itself. Every store does so
-//! that does not lead the region. The client must then drop its copies.
+//! A query travels as a [program](super::pushdown), so a store may ignore it, and answer the scan itself. Followers always
+//! do. The client must then drop its copies.
 
 use std::ops::Range;
 

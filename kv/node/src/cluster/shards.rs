@@ -413,7 +413,7 @@ impl<R> Shards<R> {
             self.writes.answered(core, tag, result);
             self.reads.proposal_ended(core, tag);
         }
-        // Their keys are no longer pending once the proposals of this round have ended.
+        // Queries are answered after this round's proposals, so that the keys of those no longer count as pending.
         for (leadership, job) in askers {
             let event = queries::answer(core, self.writes.pending_steps(), leadership, job);
             core.emit(event);

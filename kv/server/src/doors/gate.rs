@@ -81,7 +81,7 @@ impl Gate {
         self.login.as_ref().is_some_and(|login| login.check(demand).is_ok())
     }
 
-    /// The same for an operation.
+    /// Whether the user has the permissions for an operation. A denial is not logged.
     pub(super) fn allows_op(&self, op: &Op) -> bool {
         Demands::of_op(op, &self.context.users).list.iter().all(|it| self.allows(it))
     }

@@ -72,7 +72,7 @@ pub(crate) struct TaggedReply {
     to: OutcomeSender,
     /// The program of a scan, through which its pairs may pass.
     pub(crate) program: Option<Box<ScanProgram>>,
-    /// The query that the scan has instead, until the node takes it.
+    /// The scan's query for changes, if its program is one. The raft thread passes it on to the node.
     pub(crate) query: Option<Box<Query>>,
 }
 

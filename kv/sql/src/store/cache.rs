@@ -58,7 +58,7 @@ pub(crate) struct RowCache {
     /// The number of refreshes that have begun.
     refreshes: AtomicU64,
     is_loading: AtomicBool,
-    /// The key from which the search for an unused block goes on.
+    /// The hand of the clock algorithm: the key at which eviction continues.
     hand: Mutex<Bytes>,
     pub(crate) counts: Counts,
 }
@@ -78,7 +78,7 @@ pub(super) enum Lookup<T> {
     /// It may be a hit after a [refresh](RowCache::refresh).
     Stale(Arc<Mirror>),
     Miss,
-    /// A miss, after which the caller should run this in the background.
+    /// A miss, with a load that the caller should run in the background.
     Load(Load),
 }
 
@@ -197,7 +197,7 @@ impl RowCache {
         }
     }
 
-    /// Returns the mirror of the last key up to a bound.
+    /// Returns the mirror that contains an included key, or the keys just before an excluded one.
     fn mirror_at(&self, bound: Bound<&Bytes>) -> Option<Arc<Mirror>> {
         let mirrors = self.mirrors.read();
         let (_, mirror) = mirrors.range::<Bytes, _>((Bound::Unbounded, bound)).next_back()?;

@@ -255,7 +255,7 @@ impl Cursor {
         !self.lanes.is_empty()
     }
 
-    /// Fills the first lanes from the server's cache, up to one that it cannot finish. Returns whether the first one got a page.
+    /// Reads the first lanes from the row cache, and stops at a lane that the cache cannot finish. Returns whether any got a page.
     fn take_cached(&mut self, txn: &mut Txn, may_wait: &mut bool) -> Result<bool> {
         let (is_reverse, limit, mut count) = (self.is_reverse, self.page_size, 0);
         // Long scans are faster in the stores, which read in parallel and run their programs.

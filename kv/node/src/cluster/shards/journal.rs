@@ -19,10 +19,10 @@ use super::commit_ts::Leadership;
 use super::key_index::steps;
 use crate::raw::command::Chunk;
 
-/// Maximum number of writes by which a client may be behind. A journal ends if nobody asks for so many.
+/// Maximum number of writes that one query reports. A journal ends once it has recorded more than this without a query.
 const BEHIND_MAX: usize = 4096;
 
-/// Limit of the queue by [`size_bytes`].
+/// Maximum memory of the queue, as [`size_bytes`] counts it.
 const BYTES_MAX: usize = 8 << 20;
 
 /// The journals of a store.
@@ -72,14 +72,14 @@ impl Journals {
         }
     }
 
-    /// Returns the present position in a region. If it has no journal yet, one begins with the id `unused`.
+    /// Returns the present position in a region's journal. If the leadership has no journal yet, this starts one with `new_id`.
     pub(super) fn follow(
         &mut self,
         store: StoreId,
         leadership: Leadership,
-        unused: u64,
+        new_id: u64,
     ) -> Position {
-        let new = || Journal { id: unused, leadership, last: None, unasked: 0 };
+        let new = || Journal { id: new_id, leadership, last: None, unasked: 0 };
         let journal = self.regions.entry(leadership.0).or_insert_with(new);
         if journal.leadership != leadership {
             *journal = new();
@@ -88,8 +88,8 @@ impl Journals {
         Position::new(store.0, journal.id, self.first + self.queue.len() as u64)
     }
 
-    /// Returns the keys that were written in a region between two positions, of which the second is the present one. `None` means
-    /// that they are not known.
+    /// Returns the keys that were written in a region from `since` until the present position `now`. `None` means that the
+    /// journal no longer has them all.
     pub(super) fn keys(
         &self,
         region: RegionId,

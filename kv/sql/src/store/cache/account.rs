@@ -10,8 +10,10 @@ use client::Timestamp;
 
 use super::budget::{Cost, REFRESH, REQUEST};
 
-/// Limits of the balance. Below the first the rows are dropped, and the second lets that happen soon after the load has changed.
+/// The balance below which the rows are dropped.
 const BALANCE_MIN: Cost = -16 * REQUEST;
+
+/// The highest balance. Old savings then cannot keep a useless region for long.
 const BALANCE_MAX: Cost = 4096 * REQUEST;
 
 /// Number of refreshes that are judged together.
@@ -24,8 +26,9 @@ pub(super) struct Account {
     /// The savings and the refreshes of the present trial.
     saved: AtomicI64,
     refreshes: AtomicI64,
-    /// The number of reads of a rest, and how many of them are left.
+    /// The number of reads that a rest turns away.
     rest_reads: i64,
+    /// The number of reads until the present rest ends.
     rest_left: AtomicI64,
     /// The snapshot of the last read that it has turned away.
     turned_away: AtomicU64,
@@ -54,7 +57,7 @@ impl Account {
     /// Accounts for a refresh whose changes have a cost. Returns whether the rows are worth keeping.
     pub(super) fn note_refresh(&self, changes: Cost) -> bool {
         if self.rest_left.load(Relaxed) > 0 {
-            // The reads that are turned away would have shared it, so it says nothing about the next trial.
+            // A refresh during a rest serves fewer reads than usual, so it does not count towards a trial.
             self.saved.store(0, Relaxed);
         } else if (self.refreshes.fetch_add(1, Relaxed) + 1) % TRIAL_REFRESHES == 0
             && self.saved.swap(0, Relaxed) < TRIAL_REFRESHES * REFRESH

@@ -22,19 +22,20 @@ const BLOCK_BYTES: usize = 512;
 /// Bytes of the two lengths of a packed row.
 const LENGTHS_BYTES: usize = 8;
 
-/// The bit of a place that makes it an index of the changed rows, and no offset of a packed one.
+/// The bit that marks a slot's place as an index into `changed`. Other places are offsets into `packed`.
 const CHANGED: u32 = 1 << 31;
 
 pub(super) struct Block {
     pub(super) range: Range<Bytes>,
-    /// It tells nothing about earlier snapshots.
+    /// The oldest snapshot that the block can serve.
     pub(super) since: Timestamp,
     shared_bytes: usize,
     slots: Vec<Slot>,
     packed: Bytes,
     changed: Vec<Newest>,
-    /// Its memory, which counts replaced values too, and what that was at first.
+    /// Its memory, including replaced values.
     bytes: usize,
+    /// Its memory when it was packed.
     first_bytes: usize,
     is_used: AtomicBool,
 }
@@ -197,7 +198,7 @@ impl<'a> Row<'a> {
     }
 }
 
-/// Whether a range with this end, which begins before a bound, has the last key up to that bound.
+/// Whether a range with this end extends to an included key, or to the keys just before an excluded one.
 pub(super) fn reaches(end: &Bytes, bound: Bound<&Bytes>) -> bool {
     match bound {
         Bound::Included(key) => key < end,

@@ -82,7 +82,7 @@ impl Budget {
     }
 }
 
-/// Only some misses load a block. So a few reads load nothing, and the keys that are missed most often come first.
+/// Returns the number of misses between two loads. Sampling misses favours the keys that are read most often.
 fn misses_per_load(side_rows: usize) -> i64 {
     side_rows.div_ceil(8) as i64
 }

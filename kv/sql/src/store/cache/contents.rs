@@ -36,7 +36,7 @@ pub(in crate::store) enum Unserved {
 pub(in crate::store) trait CachedRead {
     type Output;
 
-    /// Returns a bound such that it begins at the last key up to there; `None` if it has no keys.
+    /// Returns where the read begins: at an included key, or just before an excluded one. `None` means that it has no keys.
     fn first(&self) -> Option<Bound<&Bytes>>;
 
     /// Reads at a timestamp. The result holds only if the contents were refreshed for that.
@@ -57,7 +57,7 @@ pub(in crate::store) struct Extent<'a> {
 }
 
 impl Unserved {
-    /// Returns the lack of a block for the last key up to a bound. Of an excluded bound, it names a key close before.
+    /// Reports a missing block at a bound. For an excluded bound, it names a key just before that.
     pub(super) fn absent(bound: Bound<&Bytes>) -> Unserved {
         match bound {
             Bound::Included(key) => Unserved::Absent(key.clone()),
@@ -110,7 +110,7 @@ impl Contents {
         }
     }
 
-    /// Drops the first block from a key on that is unused, and makes those before it unused. Returns the key after them.
+    /// Evicts the first unused block from a key on, and marks the blocks that it passes as unused. Returns the key to continue at.
     pub(super) fn evict_from(&mut self, key: &Bytes) -> Bytes {
         let unused = self.blocks.range::<Bytes, _>(key..).find(|it| !it.1.take_use());
         let evicted = unused.map(|it| it.0.clone()).and_then(|start| self.take(&start));
@@ -128,7 +128,7 @@ impl Contents {
         Some(block)
     }
 
-    /// Returns the block of the last key up to a bound.
+    /// Returns the block that contains an included key, or the keys just before an excluded one.
     fn block_at(&self, bound: Bound<&Bytes>, ts: Timestamp) -> Result<&Block, Unserved> {
         let before = self.blocks.range::<Bytes, _>((Bound::Unbounded, bound)).next_back();
         match before.filter(|it| reaches(&it.1.range.end, bound)) {

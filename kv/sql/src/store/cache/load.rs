@@ -17,7 +17,7 @@ use super::contents::Contents;
 use super::mirror::Mirror;
 use super::{RowCache, TABLES};
 
-/// A block may take at most one part in this many of the cache.
+/// Minimum number of blocks that must fit in the cache. A larger block is discarded.
 const BLOCKS_MIN: usize = 4;
 
 /// The one load of a cache that may be under way.

@@ -29,7 +29,7 @@ const OVERTAKING_MAX: Cost = 1024 * REQUEST;
 pub(in crate::store) enum Moment {
     /// A snapshot.
     At(Timestamp),
-    /// The newest state, as any refresh finds it that is later than this number of them.
+    /// The newest state. Any refresh with a higher number than this one serves it.
     After(u64),
 }
 
@@ -60,7 +60,7 @@ struct State {
 pub(super) struct Turn<'a>(&'a Mirror);
 
 impl Mirror {
-    /// Begins at the answer to a first query.
+    /// Creates a mirror from the answer to a first query.
     pub(super) fn new(
         Changes { range, position, pending, .. }: Changes,
         mut contents: Contents,
@@ -137,7 +137,7 @@ impl Mirror {
     pub(super) fn end_load(&self, block: Option<Block>) {
         let mut state = self.state.write();
         if let Some(((changes, _), block)) = state.overtaking.take().zip(block) {
-            // The changes of the whole region cost as much while few blocks are there to make up for them.
+            // A new mirror pays for all changes of its region before it has enough blocks for hits, so each block earns an advance.
             self.account.earn(budget::of_load(block.bytes()));
             let range = block.range.clone();
             state.contents.insert(block);
@@ -181,7 +181,7 @@ impl Turn<'_> {
         (query, (wanted > state.settled).then_some(wanted))
     }
 
-    /// Applies the answer to the refresh of a number. Returns whether the mirror is worth keeping.
+    /// Applies the answer to refresh `number`. Returns whether the mirror is worth keeping.
     pub(super) fn apply(&self, changes: Changes, ts: Option<Timestamp>, number: u64) -> bool {
         let Changes { position, pending, versions, .. } = changes;
         let bytes = versions.iter().filter_map(|it| it.value.as_ref()).map(Bytes::len).sum();
