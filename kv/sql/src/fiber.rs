@@ -36,6 +36,9 @@ thread_local! {
     /// The fiber that runs on this thread. It points into that fiber's stack.
     static RUNNING: Cell<Option<NonNull<Running<'static>>>> = const { Cell::new(None) };
 
+    /// The address of the fiber that ran last on this thread.
+    static LAST: Cell<usize> = const { Cell::new(0) };
+
     static LONG_WORK: Rc<LongWork> = Rc::default();
 }
 
@@ -52,6 +55,9 @@ struct LongWork {
 /// unwinds the function.
 pub struct Fiber<T: 'static>(Coroutine<Waker, (), T>);
 
+/// The stack of a fiber that has ended. It may go to another thread.
+pub(crate) struct Stack(DefaultStack);
+
 struct Running<'a> {
     yielder: &'a Yielder<Waker, ()>,
     waker: RefCell<Waker>,
@@ -59,6 +65,8 @@ struct Running<'a> {
     shared_at: Cell<Option<Instant>>,
     /// The time between such calls in its present statement, and since it was resumed.
     busy: Cell<(Duration, Duration)>,
+    /// Whether no other fiber ran during its last wait.
+    is_alone: Cell<bool>,
 }
 
 /// Restores [`RUNNING`] when a fiber has left the thread, also by a panic.
@@ -70,6 +78,10 @@ impl<T> Fiber<T> {
     /// # Errors
     /// The stack cannot be reserved.
     pub fn new(stack_bytes: usize, body: impl FnOnce() -> T + 'static) -> io::Result<Fiber<T>> {
+        Ok(Fiber::on(Stack(DefaultStack::new(stack_bytes)?), body))
+    }
+
+    pub(crate) fn on(stack: Stack, body: impl FnOnce() -> T + 'static) -> Fiber<T> {
         // A coroutine takes only a small closure.
         let body = Box::new(body);
         let run = move |yielder: &Yielder<Waker, ()>, waker| {
@@ -78,11 +90,18 @@ impl<T> Fiber<T> {
                 waker: RefCell::new(waker),
                 shared_at: Cell::new(None),
                 busy: Cell::default(),
+                is_alone: Cell::new(true),
             };
             running.enter();
             body()
         };
-        Ok(Fiber(Coroutine::with_stack(DefaultStack::new(stack_bytes)?, run)))
+        Fiber(Coroutine::with_stack(stack.0, run))
+    }
+
+    /// # Panics
+    /// The fiber has not ended.
+    pub(crate) fn into_stack(self) -> Stack {
+        Stack(self.0.into_stack())
     }
 }
 
@@ -111,7 +130,9 @@ impl Running<'_> {
     fn enter(&self) {
         self.shared_at.set(None);
         self.busy.update(|(statement, _)| (statement, Duration::ZERO));
-        RUNNING.set(Some(NonNull::from(self).cast()));
+        let this = NonNull::from(self);
+        self.is_alone.set(LAST.replace(this.addr().get()) == this.addr().get());
+        RUNNING.set(Some(this.cast()));
     }
 
     fn wait<F: Future>(&self, future: F) -> F::Output {
@@ -200,6 +221,11 @@ pub(crate) fn sort_by<T>(items: &mut [T], compare: impl Fn(&T, &T) -> Ordering) 
     });
 }
 
+/// Whether the running fiber had its thread to itself during its last wait.
+pub(crate) fn is_alone() -> bool {
+    with_running(|running| running.is_none_or(|it| it.is_alone.get()))
+}
+
 /// Tells that the running fiber begins another statement.
 pub(crate) fn begin_statement() {
     let forget = |it: &Running<'_>| it.busy.update(|(_, resumed)| (Duration::ZERO, resumed));
@@ -230,6 +256,16 @@ mod tests {
         let body = move || offload(move || receiver.recv_timeout(Duration::from_secs(10)));
         let fiber = Fiber::new(1 << 20, body).unwrap();
         assert_eq!(tokio::join!(biased; fiber, async { sender.send(7) }), (Ok(7), Ok(())));
+    }
+
+    #[tokio::test]
+    async fn a_fiber_is_alone_while_no_other_runs_during_its_waits() {
+        let after_waits = |count| {
+            let wait = |_| (round_trip(), is_alone()).1;
+            Fiber::new(1 << 20, move || (0..count).map(wait).collect::<Vec<_>>()).unwrap()
+        };
+        let (long, short) = tokio::join!(biased; after_waits(4), after_waits(1));
+        assert_eq!((long, short), (vec![false, false, true, true], vec![false]));
     }
 
     fn round_trip() {

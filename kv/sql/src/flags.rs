@@ -64,7 +64,7 @@ pub(crate) struct Flags {
     /// Time without a statement after which a connection is closed: the initial `wait_timeout` of sessions
     #[arg(long, value_name = "TIME", default_value = "8h", value_parser = idle_time)]
     pub(crate) idle_timeout: Duration,
-    /// Threads that serve connections [default: half of the cores]
+    /// Threads that serve connections [default: half of the cores, and all while those are saturated]
     #[arg(long, value_name = "N")]
     pub(crate) threads: Option<std::num::NonZeroUsize>,
     /// Folder for sorts, groups and transactions that do not fit in memory [default: the system's temporary folder]

@@ -170,7 +170,7 @@ impl Instance {
     }
 
     /// Returns the figures of `SHOW STATUS`.
-    pub(crate) fn status(&self) -> [(&'static str, u64); 10] {
+    pub(crate) fn status(&self) -> [(&'static str, u64); 11] {
         let cache = &self.store.cache;
         [
             ("Uptime", self.started.elapsed().as_secs()),
@@ -178,6 +178,7 @@ impl Instance {
             ("Questions", self.metrics.statements.get()),
             ("Slow_queries", self.metrics.slow_statements.get()),
             ("Tinysql_plans", self.metrics.plans.get()),
+            ("Tinysql_thread_moves", self.metrics.moves.get()),
             ("Tinysql_memory_bytes", self.store.memory.lent_bytes() as u64),
             ("Tinysql_temp_bytes", self.store.temp.used_bytes()),
             ("Tinysql_row_cache_bytes", cache.bytes() as u64),

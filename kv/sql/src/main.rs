@@ -112,8 +112,11 @@ async fn run(flags: &Flags) -> Result<()> {
     let _ = writeln!(std::io::stdout(), "{ready}");
     let accept = Accept { requires_certificate: flags.tls_auth_clients, ..Accept::default() };
     let tls = tls.filter(|_| flags.tls_cert.is_some()).map(|tls| (tls, accept));
-    let threads = flags.threads.map_or_else(Server::default_threads, usize::from);
-    Server { instance, listener, tls, status, grace: flags.grace }.run_on(threads, stop).await?;
+    let server = Server { instance, listener, tls, status, grace: flags.grace };
+    match flags.threads {
+        Some(threads) => server.run_on(threads.get(), stop).await?,
+        None => server.run(stop).await?,
+    }
     log::info!("stopped");
     Ok(())
 }

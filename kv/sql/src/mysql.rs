@@ -6,7 +6,8 @@
 //!  request     payloads of clients   \  pure functions, which
 //!  response    payloads of servers   /  no input can make panic
 //!  login       greeting, TLS, password
-//!  connection  commands, prepared statements, results
+//!  statements  prepared statements
+//!  connection  commands and their results
 //! ```
 //!
 //! Left out: compression, replication, and cursors. A client that asks for a cursor gets all rows.
@@ -21,7 +22,8 @@ mod response;
 
 mod connection;
 mod login;
+mod statements;
 
-pub(crate) use connection::refuse;
 pub use connection::serve;
+pub(crate) use connection::{Client, refuse};
 pub use packet::Transport;

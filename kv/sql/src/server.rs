@@ -1,5 +1,6 @@
 //! An [`Instance`] on the network: [`Server`].
 
+mod balance;
 mod discovery;
 mod socket;
 mod status;
@@ -45,25 +46,32 @@ impl Server {
     /// # Errors
     /// A thread cannot be started.
     pub async fn run(self, stop: impl Future<Output = ()>) -> io::Result<()> {
-        self.run_on(Server::default_threads(), stop).await
+        let regular = Server::default_threads();
+        self.run_with_spare(regular, cores().saturating_sub(regular), stop).await
     }
 
-    /// Returns the number of threads for sessions: half of the cores, since fewer threads send larger batches.
+    /// Returns the number of threads for sessions: half of the cores, since fewer threads send larger batches. While those are
+    /// saturated, [`Server::run`] also uses one for each other core.
     #[must_use]
     pub fn default_threads() -> usize {
-        thread::available_parallelism().map_or(1, |cores| cores.get().div_ceil(2))
+        cores().div_ceil(2)
     }
 
-    /// The same as [`Server::run`] with a number of threads for sessions.
+    /// The same as [`Server::run`] with a fixed number of threads for sessions.
     ///
     /// # Errors
     /// A thread cannot be started.
-    pub async fn run_on(
+    pub async fn run_on(self, threads: usize, stop: impl Future<Output = ()>) -> io::Result<()> {
+        self.run_with_spare(threads.max(1), 0, stop).await
+    }
+
+    async fn run_with_spare(
         mut self,
-        threads: usize,
+        regular: usize,
+        spare: usize,
         stop: impl Future<Output = ()>,
     ) -> io::Result<()> {
-        let workers = Workers::start(&self.instance, threads)?;
+        let workers = Workers::start(&self.instance, regular, spare)?;
         let instance = self.instance.clone();
         let cleanup =
             thread::Builder::new().name("cleanup".to_owned()).spawn(move || clean_up(&instance))?;
@@ -85,7 +93,7 @@ impl Server {
         Ok(())
     }
 
-    async fn accept(&self, workers: &Workers) {
+    async fn accept(&self, workers: &Arc<Workers>) {
         loop {
             match self.listener.accept().await {
                 Ok((stream, peer)) => {
@@ -102,11 +110,15 @@ impl Server {
         }
     }
 
-    fn admit(&self, stream: TcpStream, workers: &Workers) -> Result<()> {
+    fn admit(&self, stream: TcpStream, workers: &Arc<Workers>) -> Result<()> {
         let config = self.tls.as_ref().map(|(tls, accept)| tls.server_config(*accept));
-        workers.serve((stream.into_std()?, config.transpose()?));
+        workers.serve(stream.into_std()?, config.transpose()?);
         Ok(())
     }
+}
+
+fn cores() -> usize {
+    thread::available_parallelism().map_or(1, usize::from)
 }
 
 fn clean_up(instance: &Instance) {

@@ -16,6 +16,7 @@ pub(crate) struct Metrics {
     pub(crate) statements: Counter,
     pub(crate) slow_statements: Counter,
     pub(crate) plans: Counter,
+    pub(crate) moves: Counter,
     pub(crate) seconds: Family<Label<&'static str>, Histogram>,
     errors: Family<Label<u16>, Counter>,
 }
@@ -27,6 +28,7 @@ impl Metrics {
             statements: Counter::default(),
             slow_statements: Counter::default(),
             plans: Counter::default(),
+            moves: Counter::default(),
             seconds: Family::new_with_constructor(|| {
                 Histogram::new(exponential_buckets(0.000_125, 2.0, 20))
             }),
@@ -43,6 +45,11 @@ impl Metrics {
         let (mut registry, mut text) = (Registry::with_prefix("tinysql"), String::new());
         registry.register("connections", "Open connections", self.connections.clone());
         registry.register("plans", "Statements that had no cached plan", self.plans.clone());
+        registry.register(
+            "thread_moves",
+            "Moves of connections between threads",
+            self.moves.clone(),
+        );
         registry.register("statements", "Executed statements", self.statements.clone());
         registry.register(
             "slow_statements",

@@ -1,16 +1,12 @@
 //! The commands of one connection: [`serve`].
 
-use std::collections::BTreeMap;
 use std::mem::take;
-use std::rc::Rc;
-use std::sync::Arc;
-
-use foldhash::{HashMap, HashMapExt};
 
 use super::login;
 use super::packet::{Packets, Transport};
 use super::request::{self, Command};
 use super::response::{self, Status};
+use super::statements::{Bound, Statements};
 use super::wire::{capability, put_length};
 use crate::catalog::quote_name;
 use crate::datum::Charset;
@@ -21,28 +17,29 @@ use crate::session::Session;
 use crate::syntax::{Parsed, Script};
 use crate::value::{PACKET_BYTES_MAX, Type, Value};
 
-/// Limits of the prepared statements of a connection: their number, and the bytes of their texts.
-const STATEMENTS_MAX: usize = 16_382;
-const STATEMENT_BYTES_MAX: usize = 8 << 20;
-
 /// Writes a row into an empty buffer.
 type RowEncoder = fn(&[ResultColumn], &[Value], &mut Vec<u8>);
+
+/// The state of a connection without its transport. Any thread may serve it.
+pub(crate) struct Client {
+    session: Session,
+    capabilities: u32,
+    statements: Statements,
+    /// The command before which it was paused; `None` before the login.
+    next: Option<Received>,
+}
+
+/// A command, with the number of the first packet of its answer.
+struct Received {
+    payload: Vec<u8>,
+    sequence: u8,
+}
 
 struct Connection<'a> {
     packets: Packets<'a>,
     session: Session,
     capabilities: u32,
-    statements: HashMap<u64, Prepared>,
-    last_statement: u32,
-    /// Parameters that were sent in advance, by statement and position.
-    long_data: HashMap<u64, BTreeMap<usize, Vec<u8>>>,
-}
-
-struct Prepared {
-    parsed: Rc<Parsed>,
-    database: Option<Arc<str>>,
-    text_bytes: usize,
-    types: Vec<[u8; 2]>,
+    statements: Statements,
 }
 
 /// Sends rows as they are found.
@@ -57,17 +54,7 @@ struct ResultWriter<'c, 'a> {
 
 /// Speaks to a client until it leaves, breaks the protocol, or the server stops.
 pub fn serve(transport: &mut dyn Transport, session: Session) {
-    let (packets, statements, long_data) =
-        (Packets::new(transport), HashMap::new(), HashMap::new());
-    let mut connection =
-        Connection { packets, session, capabilities: 0, statements, last_statement: 0, long_data };
-    if let Err(error) = connection.run()
-        && error.kind != Kind::Disconnected
-    {
-        log::info!("closing a connection"; "connection" => connection.session.process.id, "reason" => &error.message);
-        // The client may be gone.
-        let _ = connection.fail(&error).and_then(|()| connection.packets.flush());
-    }
+    Client::new(session).serve(transport, &mut || false);
 }
 
 /// Tells a client why it is not served.
@@ -79,28 +66,74 @@ pub(crate) fn refuse(transport: &mut dyn Transport, error: &Error) -> Result<()>
     packets.flush()
 }
 
+impl Client {
+    pub(crate) fn new(session: Session) -> Client {
+        Client { session, capabilities: 0, statements: Statements::default(), next: None }
+    }
+
+    /// The same as [`serve`], but it asks `pauses` whenever a command has arrived. Returns the client if that has said so. It
+    /// must be served over the same transport again.
+    pub(crate) fn serve(
+        self,
+        transport: &mut dyn Transport,
+        pauses: &mut dyn FnMut() -> bool,
+    ) -> Option<Client> {
+        let Client { session, capabilities, statements, next } = self;
+        let mut connection =
+            Connection { packets: Packets::new(transport), session, capabilities, statements };
+        let next = connection.run(next, pauses).inspect_err(|it| connection.close(it)).ok()??;
+        let Connection { session, capabilities, statements, .. } = connection;
+        Some(Client { session, capabilities, statements, next: Some(next) })
+    }
+}
+
 impl Connection<'_> {
-    fn run(&mut self) -> Result<()> {
-        self.capabilities = login::greet(&mut self.packets, &mut self.session)?;
-        self.ok()?;
+    /// Answers commands, or first logs the client in. Returns the command before which it has paused.
+    fn run(
+        &mut self,
+        first: Option<Received>,
+        pauses: &mut dyn FnMut() -> bool,
+    ) -> Result<Option<Received>> {
+        match first {
+            Some(Received { payload, sequence }) => {
+                self.packets.sequence = sequence;
+                self.answer(&payload)?;
+            }
+            None => {
+                self.capabilities = login::greet(&mut self.packets, &mut self.session)?;
+                self.ok()?;
+            }
+        }
         while self.session.is_in_transaction() || self.session.instance.stopping.check().is_ok() {
             let settings = self.session.settings();
             self.packets.transport.set_timeouts(settings.idle_timeout, settings.write_timeout);
             fiber::begin_statement();
             let payload = self.packets.receive(PACKET_BYTES_MAX)?;
-            match request::command(&payload).and_then(|it| self.command(it)) {
-                Err(error)
-                    if !matches!(
-                        error.kind,
-                        Kind::Disconnected | Kind::AccessDenied | Kind::PacketTooLarge
-                    ) =>
-                {
-                    self.fail(&error)?
-                }
-                result => result?,
+            if pauses() {
+                return Ok(Some(Received { payload, sequence: self.packets.sequence }));
             }
+            self.answer(&payload)?;
         }
-        self.packets.flush()
+        self.packets.flush().map(|()| None)
+    }
+
+    /// Answers a command. Fails only if the connection has to end.
+    fn answer(&mut self, payload: &[u8]) -> Result<()> {
+        let ends =
+            |kind| matches!(kind, Kind::Disconnected | Kind::AccessDenied | Kind::PacketTooLarge);
+        match request::command(payload).and_then(|it| self.command(it)) {
+            Err(error) if !ends(error.kind) => self.fail(&error),
+            result => result,
+        }
+    }
+
+    /// Tells the client why its connection ends, unless it has left.
+    fn close(&mut self, error: &Error) {
+        if error.kind != Kind::Disconnected {
+            log::info!("closing a connection"; "connection" => self.session.process.id, "reason" => &error.message);
+            // The client may be gone.
+            let _ = self.fail(error).and_then(|()| self.packets.flush());
+        }
     }
 
     fn command(&mut self, command: Command<'_>) -> Result<()> {
@@ -109,27 +142,22 @@ impl Connection<'_> {
             Command::Query(text) => self.query(text),
             Command::Prepare(text) => self.prepare(text),
             Command::Execute { statement, parameters } => {
-                let long_data = self.long_data.remove(&statement).unwrap_or_default();
-                let Prepared { parsed, database, types, .. } = self.statement(statement)?;
-                let values = request::parameters(parameters, parsed.parameters, types, &long_data)?;
-                let (parsed, database) = (parsed.clone(), database.clone());
+                let Bound { parsed, database, values } =
+                    self.statements.bind(statement, parameters)?;
                 let execute = |session: &mut Session, sink: &mut dyn Sink| {
                     session.execute_prepared(&parsed, database.as_deref(), &values, sink).map(Some)
                 };
                 self.respond(response::binary_row, false, execute).map(drop)
             }
             Command::LongData { statement, parameter, data } => {
-                self.append(statement, parameter, data)
+                self.statements.append(statement, parameter, data)
             }
             Command::Close(statement) => {
-                self.statements.remove(&statement);
-                self.long_data.remove(&statement);
+                self.statements.close(statement);
                 Ok(())
             }
             Command::ResetStatement(statement) => {
-                self.statement(statement)?;
-                self.long_data.remove(&statement);
-                self.ok()
+                self.statements.reset(statement).and_then(|()| self.ok())
             }
             Command::Ping => self.ok(),
             Command::UseDatabase(name) => self.session.use_database(&name).and_then(|()| self.ok()),
@@ -251,66 +279,28 @@ impl Connection<'_> {
     }
 
     fn prepare(&mut self, text: &[u8]) -> Result<()> {
-        let bytes = text.len() + self.statements.values().map(|it| it.text_bytes).sum::<usize>();
-        if self.statements.len() == STATEMENTS_MAX || bytes > STATEMENT_BYTES_MAX {
-            bail!(TooManyStatements, "Too many prepared statements, or too large ones; close some");
-        }
-        let parsed = Rc::new(Script::in_dialect(text, self.session.settings().dialect)?.only()?);
+        self.statements.check_room(text.len())?;
+        let parsed = Script::in_dialect(text, self.session.settings().dialect)?.only()?;
         let columns = self.session.describe(&parsed)?;
         let count = |count: usize| {
             u16::try_from(count).map_err(|_| error!(TooComplex, "Too many placeholders or columns"))
         };
-        self.last_statement = self.last_statement.wrapping_add(1);
-        self.packets.send(&response::prepared(
-            self.last_statement,
-            count(columns.len())?,
-            count(parsed.parameters)?,
-        ))?;
+        let parameters = parsed.parameters;
+        let (column_count, parameter_count) = (count(columns.len())?, count(parameters)?);
+        let id = self.statements.add(parsed, self.session.database(), text.len());
+        self.packets.send(&response::prepared(id, column_count, parameter_count))?;
         let (parameter, status) = (
             ResultColumn { name: "?".to_owned(), ty: Type::TEXT, ..ResultColumn::default() },
             self.status(),
         );
         let charset = self.session.settings().results_charset;
-        send_columns(&mut self.packets, &vec![parameter; parsed.parameters], status, charset)?;
-        self.statements.insert(
-            self.last_statement.into(),
-            Prepared {
-                parsed,
-                database: self.session.database(),
-                text_bytes: text.len(),
-                types: Vec::new(),
-            },
-        );
+        send_columns(&mut self.packets, &vec![parameter; parameters], status, charset)?;
         send_columns(&mut self.packets, &columns, status, charset)
-    }
-
-    /// Takes a part of a parameter. The command has no response.
-    fn append(&mut self, statement: u64, parameter: usize, data: &[u8]) -> Result<()> {
-        let held: usize = self.long_data.values().flat_map(BTreeMap::values).map(Vec::len).sum();
-        if held + data.len() > PACKET_BYTES_MAX {
-            bail!(PacketTooLarge, "Parameters are bigger than 'max_allowed_packet' bytes");
-        }
-        if self.statement(statement).is_ok_and(|it| parameter < it.parsed.parameters) {
-            self.long_data
-                .entry(statement)
-                .or_default()
-                .entry(parameter)
-                .or_default()
-                .extend_from_slice(data);
-        }
-        Ok(())
-    }
-
-    fn statement(&mut self, id: u64) -> Result<&mut Prepared> {
-        self.statements
-            .get_mut(&id)
-            .ok_or_else(|| error!(UnknownStatement, "Unknown prepared statement handler ({id})"))
     }
 
     fn reset(&mut self) {
         self.session.reset();
         self.statements.clear();
-        self.long_data.clear();
     }
 
     fn status(&self) -> Status {

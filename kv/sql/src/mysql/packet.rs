@@ -37,7 +37,8 @@ pub trait Transport: Read + Write {
 
 pub(super) struct Packets<'a> {
     pub(super) transport: &'a mut dyn Transport,
-    sequence: u8,
+    /// The number of the next packet.
+    pub(super) sequence: u8,
     output: Vec<u8>,
 }
 

@@ -47,15 +47,21 @@ impl Socket {
         SockRef::from(&*stream).set_tcp_keepalive(
             &TcpKeepalive::new().with_time(KEEPALIVE).with_interval(KEEPALIVE),
         )?;
-        // SAFETY: the stream owns its descriptor, and closes it only with its last reference.
-        let stream = unsafe { AsyncFd::register(stream) }?;
         let timed = Timed {
-            stream,
+            stream: register(stream)?,
             runtime: Handle::current(),
             read_deadline: Instant::now(),
             write_timeout: FIRST_TIMEOUT,
         };
         Ok(Socket { plain: Buffered(BufReader::new(timed)), config, tls: None })
+    }
+
+    /// Moves it to the event loop of this thread. If the system refuses that, its old loop goes on waking its fiber.
+    pub(super) fn follow_thread(&mut self) {
+        let timed = self.plain.0.get_mut();
+        if let Ok(stream) = register(timed.stream.get_ref().clone()) {
+            (timed.stream, timed.runtime) = (stream, Handle::current());
+        }
     }
 }
 
@@ -153,4 +159,9 @@ impl Timed {
         let result = fiber::wait(&self.runtime, tokio::time::timeout_at(deadline.into(), transfer));
         result.unwrap_or_else(|_| Err(ErrorKind::TimedOut.into()))
     }
+}
+
+fn register(stream: Arc<TcpStream>) -> io::Result<AsyncFd<Arc<TcpStream>>> {
+    // SAFETY: the stream owns its descriptor, and closes it only with its last reference.
+    Ok(unsafe { AsyncFd::register(stream) }?)
 }

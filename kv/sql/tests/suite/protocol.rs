@@ -1,7 +1,7 @@
 //! The bytes of the protocol. Real drivers are in `tests/interop`.
 
 use std::io::{self, Read, Write};
-use std::net::TcpStream;
+use std::net::{SocketAddr, TcpStream};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -40,6 +40,35 @@ impl Write for Recorded<'_> {
     fn flush(&mut self) -> io::Result<()> {
         Ok(())
     }
+}
+
+/// A server on a port of its own.
+struct Listening {
+    address: SocketAddr,
+    /// Dropping it stops the server.
+    stop: tokio::sync::oneshot::Sender<()>,
+    running: tokio::task::JoinHandle<io::Result<()>>,
+}
+
+impl Listening {
+    fn start(instance: &Arc<Instance>, threads: usize) -> Listening {
+        let (stop, stopped) = tokio::sync::oneshot::channel();
+        let listener = RUNTIME.block_on(tokio::net::TcpListener::bind("127.0.0.1:0")).unwrap();
+        let (address, grace) = (listener.local_addr().unwrap(), Duration::from_secs(3600));
+        let server =
+            Server { instance: instance.clone(), listener, tls: None, status: None, grace };
+        let running = RUNTIME.spawn(server.run_on(threads, async { drop(stopped.await) }));
+        Listening { address, stop, running }
+    }
+}
+
+/// Logs in, and runs commands whose answers are single packets.
+fn open(address: SocketAddr, commands: &[&[u8]]) -> TcpStream {
+    let mut stream = TcpStream::connect(address).unwrap();
+    stream.write_all(&conversation(commands)).unwrap();
+    (0..commands.len() + 2)
+        .for_each(|_| assert_eq!(error_number(&receive(&mut stream).unwrap()), None));
+    stream
 }
 
 fn server() -> Arc<Instance> {
@@ -176,24 +205,9 @@ fn a_change_of_user_that_fails_changes_nothing() {
 
 #[test]
 fn a_stopping_server_closes_idle_connections_and_lets_transactions_end() {
-    let (instance, (stop, stopped)) = (server(), tokio::sync::oneshot::channel::<()>());
-    let listener = RUNTIME.block_on(tokio::net::TcpListener::bind("127.0.0.1:0")).unwrap();
-    let address = listener.local_addr().unwrap();
-    let server = Server {
-        instance: instance.clone(),
-        listener,
-        tls: None,
-        status: None,
-        grace: Duration::from_secs(3600),
-    };
-    let running = RUNTIME.spawn(server.run(async { drop(stopped.await) }));
-    let open = |commands: &[&[u8]]| {
-        let mut stream = TcpStream::connect(address).unwrap();
-        stream.write_all(&conversation(commands)).unwrap();
-        (0..commands.len() + 2)
-            .for_each(|_| assert_eq!(error_number(&receive(&mut stream).unwrap()), None));
-        stream
-    };
+    let instance = server();
+    let Listening { address, stop, running } = Listening::start(&instance, 1);
+    let open = |commands: &[&[u8]]| open(address, commands);
     let (mut idle, mut busy) = (
         open(&[b"\x03CREATE TABLE t (a INT)"]),
         open(&[b"\x03BEGIN", b"\x03INSERT INTO t VALUES (1)"]),
@@ -204,6 +218,43 @@ fn a_stopping_server_closes_idle_connections_and_lets_transactions_end() {
     assert_eq!([receive(&mut busy), receive(&mut busy)], [Some(OK.to_vec()), None]);
     RUNTIME.block_on(running).unwrap().unwrap();
     assert_eq!(run(&mut connect(&instance), "SELECT * FROM t"), "1");
+}
+
+#[test]
+fn a_session_leaves_a_saturated_thread_with_its_transaction_and_its_prepared_statements() {
+    let instance = server();
+    let mut observer = connect(&instance);
+    execute(&mut observer, "CREATE TABLE t (a INT)").unwrap();
+    let Listening { address, stop, running } = Listening::start(&instance, 2);
+    // The first and the third connection share a thread.
+    let (mut busy, _idle) = (open(address, &[]), open(address, &[]));
+    let mut mover = open(address, &[b"\x03BEGIN", b"\x16INSERT INTO t VALUES (1)"]);
+    let endless = "\x03WITH RECURSIVE n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 999) \
+                   SELECT COUNT(*) FROM n a, n b, n c, n d WHERE a.i + b.i + c.i + d.i = 0";
+    busy.write_all(&frame(endless.as_bytes())).unwrap();
+
+    let mut inserts = 0;
+    testkit::wait_until("a session has moved", || {
+        // The ping is in the connection's buffer when the session moves.
+        let commands = [frame(b"\x17\x01\0\0\0\0\x01\0\0\0"), frame(b"\x0e")];
+        mover.write_all(&commands.concat()).unwrap();
+        let mut answers = [0; 22];
+        mover.read_exact(&mut answers).unwrap();
+        assert_eq!(&answers, b"\x07\0\0\x01\0\x01\0\x03\0\0\0\x07\0\0\x01\0\0\0\x03\0\0\0");
+        inserts += 1;
+        !run(&mut observer, "SHOW STATUS LIKE 'Tinysql_thread_moves'").ends_with(" 0")
+    });
+    assert_eq!(run(&mut observer, "SELECT COUNT(*) FROM t"), "0");
+
+    let id =
+        run(&mut observer, "SELECT id FROM information_schema.processlist WHERE info LIKE 'WITH%'");
+    execute(&mut observer, &format!("KILL {id}")).unwrap();
+    drop((observer, stop));
+    mover.write_all(&frame(b"\x03COMMIT")).unwrap();
+    assert_eq!(receive(&mut mover), Some(OK.to_vec()));
+    drop(mover);
+    RUNTIME.block_on(running).unwrap().unwrap();
+    assert_eq!(run(&mut connect(&instance), "SELECT COUNT(*) FROM t"), inserts.to_string());
 }
 
 #[test]
