@@ -16,11 +16,11 @@ mod zone;
 mod context;
 mod convert;
 mod packed;
+mod print;
 mod store;
 
 use std::borrow::Cow;
 use std::cmp::Ordering;
-use std::fmt;
 use std::sync::Arc;
 
 use bigdecimal::BigDecimal;
@@ -184,7 +184,7 @@ impl Value {
             Value::Text(text, _) => Cow::Borrowed(text),
             Value::Bytes(bytes) => String::from_utf8_lossy(bytes),
             Value::Json(document) => Cow::Borrowed(document.text()),
-            other => Cow::Owned(other.to_string()),
+            other => Cow::Owned(other.printed()),
         }
     }
 
@@ -206,7 +206,7 @@ impl Value {
             Value::Text(text, _) => Cow::Borrowed(text.as_bytes()),
             Value::Bytes(bytes) => Cow::Borrowed(bytes),
             Value::Json(document) => Cow::Borrowed(document.text().as_bytes()),
-            other => Cow::Owned(other.to_string().into_bytes()),
+            other => Cow::Owned(other.printed().into_bytes()),
         }
     }
 
@@ -332,29 +332,6 @@ impl Value {
 pub fn quote(text: &str) -> String {
     let escapes = [("\\", "\\\\"), ("'", "''"), ("\0", "\\0"), ("\n", "\\n"), ("\r", "\\r")];
     format!("'{}'", escapes.iter().fold(text.to_owned(), |text, it| text.replace(it.0, it.1)))
-}
-
-impl fmt::Display for Value {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Value::Null => f.write_str("NULL"),
-            Value::Int(int) => write!(f, "{int}"),
-            Value::Decimal(decimal) => decimal.fmt(f),
-            Value::Double(double) => f.write_str(&double::shortest(*double)),
-            Value::Text(..) | Value::Bytes(_) | Value::Json(_) => f.write_str(&self.to_text()),
-            Value::Date(_) if self.is_zero_date() => f.write_str("0000-00-00"),
-            Value::Date(date) => write!(f, "{date}"),
-            Value::DateTime(moment, digits) => {
-                write!(
-                    f,
-                    "{} {}",
-                    Value::Date(moment.date()),
-                    Value::Time(time::of_day(*moment), *digits)
-                )
-            }
-            Value::Time(micros, digits) => time::write(f, *micros, *digits),
-        }
-    }
 }
 
 impl From<Decimal> for Value {

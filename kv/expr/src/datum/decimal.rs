@@ -12,6 +12,7 @@ use std::sync::Arc;
 use bigdecimal::{BigDecimal, RoundingMode, Signed, ToPrimitive, Zero};
 
 use super::number::{self, PRECISION_MAX, SCALE_MAX};
+use super::print;
 
 /// The powers of ten that fit in 128 bits.
 const POWERS: [i128; 39] = {
@@ -133,6 +134,14 @@ impl Decimal {
             Form::Short(digits, _) => write!(f, "{}", digits.unsigned_abs()),
             Form::Long(big) => write!(f, "{}", big.as_bigint_and_scale().0.magnitude()),
         })
+    }
+
+    /// Appends its text, which has no exponent.
+    pub(super) fn print(&self, out: &mut Vec<u8>) {
+        match &self.0 {
+            Form::Short(digits, scale) => print::fixed_point(out, *digits, (*scale).into()),
+            Form::Long(big) => out.extend_from_slice(big.to_plain_string().as_bytes()),
+        }
     }
 
     /// Returns the size of its heap allocation in bytes.
@@ -283,15 +292,9 @@ impl Eq for Decimal {}
 
 impl fmt::Display for Decimal {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match &self.0 {
-            Form::Short(digits, 0) => write!(f, "{digits}"),
-            Form::Short(digits, scale) => {
-                let (sign, scale) = (if *digits < 0 { "-" } else { "" }, usize::from(*scale));
-                let (digits, unit) = (digits.unsigned_abs(), POWERS[scale].unsigned_abs());
-                write!(f, "{sign}{}.{:0scale$}", digits / unit, digits % unit)
-            }
-            Form::Long(big) => big.write_plain_string(f),
-        }
+        let mut bytes = Vec::new();
+        self.print(&mut bytes);
+        f.write_str(&String::from_utf8_lossy(&bytes))
     }
 }
 

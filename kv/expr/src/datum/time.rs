@@ -1,6 +1,5 @@
-//! Arithmetic and printing of dates and times. Durations are in microseconds.
+//! Arithmetic of dates and times. Durations are in microseconds.
 
-use std::fmt;
 use std::ops::Range;
 
 use chrono::{DateTime, Datelike, NaiveDate, NaiveDateTime, NaiveTime};
@@ -49,19 +48,4 @@ pub fn resolution(digits: u8) -> i64 {
 pub(super) fn round(micros: i64, digits: u8) -> i64 {
     let step = resolution(digits);
     (micros + step / 2).div_euclid(step) * step
-}
-
-pub(super) fn write(f: &mut fmt::Formatter<'_>, micros: i64, digits: u8) -> fmt::Result {
-    let (sign, micros) = (if micros < 0 { "-" } else { "" }, micros.saturating_abs());
-    write!(
-        f,
-        "{sign}{:02}:{:02}:{:02}",
-        micros / HOUR,
-        micros / MINUTE % 60,
-        micros / SECOND % 60
-    )?;
-    match usize::from(digits) {
-        0 => Ok(()),
-        width => write!(f, ".{:0width$}", micros % SECOND / resolution(digits)),
-    }
 }
