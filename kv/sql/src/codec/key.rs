@@ -163,7 +163,7 @@ pub(crate) fn append_transient(key: &mut Vec<u8>, datum: &datum::Value) {
             let start = key.len();
             key.reserve(2 * text.len() + 16);
             key.push(BYTES);
-            if collation.append_ascii_key(text, key) && !key[start..].contains(&0) {
+            if collation.append_ascii_key(text, key) && memchr::memchr(0, &key[start..]).is_none() {
                 return key.extend([0, 0]);
             }
             key.truncate(start);

@@ -1,5 +1,6 @@
 //! Tokens of a statement.
 
+use std::borrow::Cow;
 use std::ops::Range;
 
 use super::Dialect;
@@ -12,18 +13,16 @@ const VERSION: u32 = 80400;
 /// Maximum number of tokens of a text. It bounds the memory of its trees.
 const TOKENS_MAX: usize = 2 << 20;
 
-/// Longer ones come first. `:` ends a label, so that a stored program is refused as such.
-const SYMBOLS: [&str; 34] = [
-    ",", "(", ")", "<=>", "->>", "<=", ">=", "<>", "!=", "<<", ">>", "&&", "||", ":=", "->", "@@",
-    ";", ".", "+", "-", "*", "/", "%", "=", "<", ">", "!", "~", "^", "&", "|", "?", "@", ":",
-];
+/// The usual length of a token with its space, and the most tokens for which memory is taken in advance.
+const TOKEN_BYTES: usize = 5;
+const RESERVED_TOKENS_MAX: usize = 4096;
 
 #[derive(Clone, Debug, PartialEq)]
 pub(super) enum Token<'a> {
     /// A keyword or a name.
     Word(&'a str),
     /// A name in backticks, or in double quotes under `ANSI_QUOTES`.
-    Quoted(String),
+    Quoted(Cow<'a, str>),
     Literal(Value),
     Symbol(&'static str),
     End,
@@ -48,7 +47,9 @@ pub(super) fn tokenize_from(
     mut at: usize,
     dialect: Dialect,
 ) -> Result<Vec<(Token<'_>, Range<usize>)>> {
-    let (mut tokens, mut is_in_comment) = (Vec::new(), false);
+    let expected = (text.len() - at) / TOKEN_BYTES + 4;
+    let (mut tokens, mut is_in_comment) =
+        (Vec::with_capacity(expected.min(RESERVED_TOKENS_MAX)), false);
     while at < text.len() {
         let rest = &text[at..];
         at += match rest {
@@ -110,11 +111,15 @@ fn executable_prefix(body: &[u8]) -> Option<usize> {
 /// Returns the first token and its length.
 fn token(rest: &[u8], dialect: Dialect) -> Option<(Token<'_>, usize)> {
     let word =
-        run(rest, |byte| byte.is_ascii_alphanumeric() || matches!(byte, b'_' | b'$' | 0x80..));
+        || run(rest, |byte| byte.is_ascii_alphanumeric() || matches!(byte, b'_' | b'$' | 0x80..));
     let (value, len) = match rest {
         [quote @ (b'`' | b'"'), ..] if *quote == b'`' || dialect.has_ansi_quotes => {
             let (name, len) = quoted(rest, false)?;
-            return Some((Token::Quoted(String::from_utf8(name).ok()?), len));
+            let name = match name {
+                Cow::Borrowed(name) => str::from_utf8(name).ok()?.into(),
+                Cow::Owned(name) => String::from_utf8(name).ok()?.into(),
+            };
+            return Some((Token::Quoted(name), len));
         }
         [b'\'' | b'"', ..] => {
             quoted(rest, true).map(|(bytes, len)| (Value::of_string(&bytes), len))?
@@ -123,18 +128,42 @@ fn token(rest: &[u8], dialect: Dialect) -> Option<(Token<'_>, usize)> {
             let (digits, len) = quoted(&rest[1..], true)?;
             (prefixed(*kind, &digits)?, 1 + len)
         }
-        [b'0', kind @ (b'x' | b'b'), ..] => (prefixed(*kind, &rest[2..word])?, word),
-        [b'0'..=b'9', ..] | [b'.', b'0'..=b'9', ..] if number::prefix_len(rest) >= word => {
+        [b'0', kind @ (b'x' | b'b'), ..] => (prefixed(*kind, &rest[2..word()])?, word()),
+        [b'0'..=b'9', ..] | [b'.', b'0'..=b'9', ..] if number::prefix_len(rest) >= word() => {
             let len = number::prefix_len(rest);
             (numeric(str::from_utf8(&rest[..len]).ok()?)?, len)
         }
-        _ if word > 0 => return Some((Token::Word(str::from_utf8(&rest[..word]).ok()?), word)),
+        _ if let Some(symbol) = symbol(rest) => return Some((Token::Symbol(symbol), symbol.len())),
         _ => {
-            let symbol = SYMBOLS.into_iter().find(|it| rest.starts_with(it.as_bytes()))?;
-            return Some((Token::Symbol(if symbol == "!=" { "<>" } else { symbol }), symbol.len()));
+            let word = str::from_utf8(&rest[..word()]).ok().filter(|it| !it.is_empty())?;
+            return Some((Token::Word(word), word.len()));
         }
     };
     Some((Token::Literal(value), len))
+}
+
+/// Returns the longest symbol with which a text begins. `:` ends a label, so that a stored program is refused as such.
+fn symbol(rest: &[u8]) -> Option<&'static str> {
+    const SINGLES: &str = ",.();+-*/%=<>!~^&|?@:";
+    Some(match rest {
+        [b'<', b'=', b'>', ..] => "<=>",
+        [b'-', b'>', b'>', ..] => "->>",
+        [b'<', b'=', ..] => "<=",
+        [b'>', b'=', ..] => ">=",
+        [b'<', b'>', ..] | [b'!', b'=', ..] => "<>",
+        [b'<', b'<', ..] => "<<",
+        [b'>', b'>', ..] => ">>",
+        [b'&', b'&', ..] => "&&",
+        [b'|', b'|', ..] => "||",
+        [b':', b'=', ..] => ":=",
+        [b'-', b'>', ..] => "->",
+        [b'@', b'@', ..] => "@@",
+        [byte, ..] if byte.is_ascii_punctuation() => {
+            let at = SINGLES.bytes().position(|it| it == *byte)?;
+            &SINGLES[at..=at]
+        }
+        _ => return None,
+    })
 }
 
 fn numeric(text: &str) -> Option<Value> {
@@ -160,13 +189,18 @@ fn prefixed(kind: u8, digits: &[u8]) -> Option<Value> {
 }
 
 /// Returns what stands between the quote with which `text` begins and its partner, and the length with both.
-fn quoted(text: &[u8], has_escapes: bool) -> Option<(Vec<u8>, usize)> {
+fn quoted(text: &[u8], has_escapes: bool) -> Option<(Cow<'_, [u8]>, usize)> {
     let (quote, mut rest) = text.split_first()?;
     let mut content = Vec::new();
     loop {
+        let plain = rest.split_off(..memchr::memchr2(*quote, b'\\', rest)?)?;
+        if content.is_empty() && rest[0] == *quote && rest.get(1) != Some(quote) {
+            return Some((plain.into(), text.len() - rest.len() + 1));
+        }
+        content.extend_from_slice(plain);
         match rest.split_off_first()? {
             byte if byte == quote && rest.first() != Some(quote) => {
-                return Some((content, text.len() - rest.len()));
+                return Some((content.into(), text.len() - rest.len()));
             }
             byte if byte == quote => content.push(*rest.split_off_first()?),
             b'\\' if has_escapes => match *rest.split_off_first()? {

@@ -363,7 +363,7 @@ impl<'a> Parser<'a> {
     pub(super) fn word(&mut self) -> Result<String> {
         self.take(|token| match token {
             Token::Word(word) => Some((*word).to_owned()),
-            Token::Quoted(name) => Some(name.clone()),
+            Token::Quoted(name) => Some(name.to_string()),
             Token::Literal(Value::Text(text, _)) => Some(text.to_string()),
             _ => None,
         })
