@@ -1,8 +1,11 @@
 //! State shared by the sessions of one server: [`Instance`].
 
 mod metrics;
+mod plans;
 mod process;
+mod shared;
 mod statements;
+mod texts;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -18,8 +21,11 @@ use crate::memory_pool;
 use crate::store::{Interrupt, Isolation, Store, TxnOptions};
 
 pub(crate) use metrics::Metrics;
+use plans::SharedPlans;
+pub(crate) use plans::{Kept, PlanId, Planned};
 pub(crate) use process::{Process, Processes};
 use statements::Statements;
+use texts::Texts;
 
 /// Limits of a server.
 #[derive(Clone, Debug)]
@@ -52,6 +58,8 @@ pub struct Instance {
     pub(crate) processes: Processes,
     pub(crate) metrics: Metrics,
     pub(crate) statements: Statements,
+    pub(crate) texts: Texts,
+    pub(crate) plans: SharedPlans,
     pub(crate) started: Instant,
     /// Raised when the server begins to stop.
     pub(crate) stopping: Interrupt,
@@ -79,6 +87,8 @@ impl Instance {
             processes: Processes::new(),
             metrics: Metrics::new(),
             statements: Statements::default(),
+            texts: Texts::new(),
+            plans: SharedPlans::new(plans::SHARED_SIZE_MAX),
             started: Instant::now(),
             stopping: Interrupt::default(),
             garbage: Garbage::default(),

@@ -47,6 +47,7 @@ mod executor;
 
 mod ddl;
 mod instance;
+mod output;
 mod result;
 mod session;
 

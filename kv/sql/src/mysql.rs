@@ -7,7 +7,8 @@
 //!  response    payloads of servers   /  no input can make panic
 //!  login       greeting, TLS, password
 //!  statements  prepared statements
-//!  connection  commands and their results
+//!  results     columns and rows
+//!  connection  commands
 //! ```
 //!
 //! Left out: compression, replication, and cursors. A client that asks for a cursor gets all rows.
@@ -22,6 +23,7 @@ mod response;
 
 mod connection;
 mod login;
+mod results;
 mod statements;
 
 pub use connection::serve;

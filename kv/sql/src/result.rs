@@ -86,11 +86,6 @@ impl Rows {
         });
         Rows { columns: columns.collect(), rows: rows.iter().map(|it| public_row(it)).collect() }
     }
-
-    pub(crate) fn send(self, sink: &mut dyn Sink) -> crate::error::Result<()> {
-        sink.columns(self.columns)?;
-        Ok(self.rows.iter().try_for_each(|row| sink.row(row))?)
-    }
 }
 
 impl ResultColumn {

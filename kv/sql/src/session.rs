@@ -23,7 +23,8 @@ use std::time::Instant;
 use crate::catalog::{Catalog, INFORMATION_SCHEMA, Level, Privilege, Tables, User};
 use crate::datum::{Collation, Value};
 use crate::error::{Error, Result, bail, error, public};
-use crate::instance::{Instance, Process};
+use crate::instance::{Instance, PlanId, Process};
+use crate::output::{Output, ToSink};
 use crate::result::{Done, Sink};
 use crate::store::{LocalRows, NamedLocks, Txn};
 use crate::syntax::Parsed;
@@ -63,7 +64,6 @@ pub struct Session {
     /// The statements of `PREPARE`, by name.
     named: BTreeMap<String, named::Named>,
     plans: plans::Plans,
-    templates: templates::Templates,
     last_insert_id: u64,
     /// The result of `ROW_COUNT()`; `None` after a statement that has returned rows or failed.
     affected_rows: Option<u64>,
@@ -118,7 +118,6 @@ impl Session {
             next_transaction: None,
             named: BTreeMap::new(),
             plans: Default::default(),
-            templates: Default::default(),
             last_insert_id: 0,
             affected_rows: Some(0),
             warning_count: 0,
@@ -151,7 +150,20 @@ impl Session {
         response: &[u8],
         database: Option<&str>,
     ) -> Result<()> {
-        let catalog = self.instance.store.current_catalog()?;
+        let id = self.check_in_catalog(|it| self.admit(it, (name, nonce, response), database))?;
+        (self.user, self.user_id, self.database) =
+            (name.to_owned(), id, database.map(str::to_owned));
+        self.reset();
+        Ok(())
+    }
+
+    /// Returns the id of a user who may log in with a response to a nonce, and select a database.
+    fn admit(
+        &self,
+        catalog: &Catalog,
+        (name, nonce, response): (&str, &[u8], &[u8]),
+        database: Option<&str>,
+    ) -> Result<u64> {
         let is_local = self.peer.is_none_or(|it| it.to_canonical().is_loopback());
         let user = catalog
             .users
@@ -172,11 +184,16 @@ impl Session {
                  a password. Set one there with ALTER USER, or start the server with --protected-mode no"
             );
         }
-        database.map_or(Ok(()), |it| check_database(&catalog, user, it))?;
-        (self.user, self.user_id, self.database) =
-            (name.to_owned(), user.id, database.map(str::to_owned));
-        self.reset();
-        Ok(())
+        database.map_or(Ok(()), |it| check_database(catalog, user, it))?;
+        Ok(user.id)
+    }
+
+    /// Runs a check on the cached catalog if that is recent, and otherwise or after a failure on the current one. A change that
+    /// takes something away returns only once all recent catalogs have it.
+    fn check_in_catalog<T>(&self, check: impl Fn(&Catalog) -> Result<T>) -> Result<T> {
+        let store = &self.instance.store;
+        let passed = store.unexpired_catalog().and_then(|(catalog, _)| check(&catalog).ok());
+        passed.map_or_else(|| check(&*store.current_catalog()?), Ok)
     }
 
     /// Executes a statement with values for its `?`, and passes its rows on as they are found.
@@ -190,7 +207,7 @@ impl Session {
         parameters: &[crate::value::Value],
         sink: &mut dyn Sink,
     ) -> public::Result<Done> {
-        Ok(self.execute_as(parsed, &parsed.summary, parameters, sink)?)
+        Ok(self.execute_as(parsed, &parsed.summary, parameters, &mut ToSink::new(sink))?)
     }
 
     /// The same for a statement that the process list and the log show as `summary`.
@@ -199,7 +216,7 @@ impl Session {
         parsed: &Parsed,
         summary: &str,
         parameters: &[crate::value::Value],
-        sink: &mut dyn Sink,
+        output: &mut dyn Output,
     ) -> Result<Done> {
         if parameters.len() != parsed.parameters {
             bail!(
@@ -219,9 +236,9 @@ impl Session {
         let time_limit = parsed.time_limit.or_else(|| self.settings().time_limit);
         self.process.interrupt.reset(time_limit.filter(|_| kind == "select"));
         self.publish(Some(summary));
-        let (is_readable, sink) =
-            (self.check_encoding(parsed, parameters), &mut self.encoder(sink));
         let parameters = &parameters.iter().map(Value::from).collect::<Vec<_>>();
+        let (is_readable, output) =
+            (self.check_encoding(parsed, parameters), &mut self.encoder(output));
         let request = Request {
             parameters,
             has_tables: parsed.has_tables,
@@ -233,7 +250,7 @@ impl Session {
             .interrupt
             .check()
             .and(is_readable)
-            .and_then(|()| self.dispatch(parsed, request, sink));
+            .and_then(|()| self.dispatch(parsed, request, output));
         self.plans.end_statement();
         if let Err(error) = &result {
             self.failure = Some(error.clone());
@@ -319,29 +336,33 @@ impl Session {
         &mut self,
         parsed: &Parsed,
         request: Request<'_>,
-        sink: &mut dyn Sink,
+        output: &mut dyn Output,
     ) -> Result<Done> {
         match &parsed.statement {
             Statement::Data(data) => {
-                return self.data(data, Request { id: Some(parsed.id), ..request }, sink);
+                return self.data(
+                    data,
+                    Request { id: Some(PlanId::of(parsed)), ..request },
+                    output,
+                );
             }
-            Statement::Explain(data) => self.explain(data, request, false)?.send(sink)?,
-            Statement::ExplainAnalyze(data) => self.explain(data, request, true)?.send(sink)?,
+            Statement::Explain(data) => output.rows(self.explain(data, request, false)?)?,
+            Statement::ExplainAnalyze(data) => output.rows(self.explain(data, request, true)?)?,
             Statement::AnalyzeTables(names, operation) => {
-                self.analyze_tables(names, operation)?.send(sink)?
+                output.rows(self.analyze_tables(names, operation)?)?
             }
             Statement::SelectInto(query, names) => return self.select_into(query, names, request),
             Statement::Define(definition) => return self.define(definition, request),
             Statement::Account(account) => self.manage(account)?,
             Statement::Control(control) => self.control(control)?,
             Statement::Set(settings) => self.set(settings, request)?,
-            Statement::Show(show) => self.show(show)?.send(sink)?,
+            Statement::Show(show) => output.rows(self.show(show)?)?,
             Statement::Use(name) => self.use_database(name)?,
             Statement::Kill { id, is_query_only } => {
                 let id = self.evaluate(id, request)?.to_int();
                 self.kill(id, *is_query_only)?;
             }
-            Statement::CheckTables(names) => self.check_tables(names)?.send(sink)?,
+            Statement::CheckTables(names) => output.rows(self.check_tables(names)?)?,
             Statement::LockTables { names, is_read_only } => {
                 self.lock_tables(names, *is_read_only)?
             }
@@ -351,7 +372,7 @@ impl Session {
             }
             Statement::Prepare(name, text) => self.prepare_named(name, text.as_ref(), request)?,
             Statement::Execute(name, values) => {
-                return self.execute_named(name, values, request, sink);
+                return self.execute_named(name, values, request, output);
             }
             Statement::Flush => self.commit_unless_locked()?,
             Statement::Nothing => {}
@@ -409,8 +430,7 @@ impl Session {
 
     /// Fails unless a database exists, and the user may know that.
     fn check_database(&self, name: &str) -> Result<()> {
-        let catalog = self.instance.store.current_catalog()?;
-        check_database(&catalog, self.account(&catalog)?, name)
+        self.check_in_catalog(|catalog| check_database(catalog, self.account(catalog)?, name))
     }
 
     fn host(&self) -> String {

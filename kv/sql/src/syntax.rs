@@ -28,13 +28,15 @@ pub(crate) use charset::old_collation;
 pub(crate) use dialect::Dialect;
 pub(crate) use normal::{is_enclosed, normal_form, requoted};
 use parser::Parser;
-pub(crate) use template::Template;
+pub(crate) use template::{TEXT_BYTES_MAX, Template};
 
 /// A parsed statement.
 #[derive(Debug)]
 pub struct Parsed {
     /// No other statement of the process has it.
     pub(crate) id: u64,
+    /// Whether the server keeps it for all sessions that send its text.
+    pub(crate) is_shared: bool,
     pub(crate) statement: ast::Statement,
     /// The number of its `?`.
     pub(crate) parameters: usize,
@@ -116,10 +118,10 @@ impl<'a> Script<'a> {
     }
 }
 
-/// Parses the text of a [`Template`].
-pub(crate) fn template(text: &[u8], dialect: Dialect) -> Result<Parsed> {
+/// Parses a single statement, whose `?` are those of a client or of a [`Template`].
+pub(crate) fn single(text: &[u8], dialect: Dialect, origin: ast::Origin) -> Result<Parsed> {
     let mut parser = Parser::new(text, dialect)?;
-    parser.parameter_origin = ast::Origin::Template;
+    parser.parameter_origin = origin;
     parser.whole(Parser::parsed)
 }
 

@@ -6,19 +6,18 @@ use super::login;
 use super::packet::{Packets, Transport};
 use super::request::{self, Command};
 use super::response::{self, Status};
+use super::results::{ResultWriter, RowEncoder, send_columns};
 use super::statements::{Bound, Statements};
-use super::wire::{capability, put_length};
+use super::wire::capability;
 use crate::catalog::quote_name;
-use crate::datum::Charset;
-use crate::error::{Error, Kind, Result, bail, error, public};
+use crate::error::{Error, Kind, Result, bail, error};
 use crate::fiber;
-use crate::result::{Done, ResultColumn, Sink};
+use crate::output::Output;
+use crate::result::{Done, ResultColumn};
 use crate::session::Session;
+use crate::syntax::ast::Origin;
 use crate::syntax::{Parsed, Script};
 use crate::value::{PACKET_BYTES_MAX, Type, Value};
-
-/// Writes a row into an empty buffer.
-type RowEncoder = fn(&[ResultColumn], &[Value], &mut Vec<u8>);
 
 /// The state of a connection without its transport. Any thread may serve it.
 pub(crate) struct Client {
@@ -40,16 +39,6 @@ struct Connection<'a> {
     session: Session,
     capabilities: u32,
     statements: Statements,
-}
-
-/// Sends rows as they are found.
-struct ResultWriter<'c, 'a> {
-    packets: &'c mut Packets<'a>,
-    status: Status,
-    charset: Charset,
-    encode: RowEncoder,
-    row: Vec<u8>,
-    columns: Vec<ResultColumn>,
 }
 
 /// Speaks to a client until it leaves, breaks the protocol, or the server stops.
@@ -144,8 +133,10 @@ impl Connection<'_> {
             Command::Execute { statement, parameters } => {
                 let Bound { parsed, database, values } =
                     self.statements.bind(statement, parameters)?;
-                let execute = |session: &mut Session, sink: &mut dyn Sink| {
-                    session.execute_prepared(&parsed, database.as_deref(), &values, sink).map(Some)
+                let execute = |session: &mut Session, output: &mut dyn Output| {
+                    session
+                        .execute_prepared(&parsed, database.as_deref(), &values, output)
+                        .map(Some)
                 };
                 self.respond(response::binary_row, false, execute).map(drop)
             }
@@ -195,8 +186,8 @@ impl Connection<'_> {
     }
 
     fn query(&mut self, text: &[u8]) -> Result<()> {
-        let by_template = |session: &mut Session, sink: &mut dyn Sink| {
-            session.execute_by_template(text, sink).transpose()
+        let by_template = |session: &mut Session, output: &mut dyn Output| {
+            session.execute_by_template(text, output).transpose()
         };
         if self.respond(response::text_row, false, by_template)? {
             return Ok(());
@@ -216,8 +207,8 @@ impl Connection<'_> {
 
     fn execute_text(&mut self, parsed: &Parsed, has_more_results: bool) -> Result<()> {
         let file = parsed.local_file().map(|name| self.receive_file(name)).transpose()?;
-        self.respond(response::text_row, has_more_results, |session, sink| {
-            session.execute_as(parsed, &parsed.summary, file.as_slice(), sink).map(Some)
+        self.respond(response::text_row, has_more_results, |session, output| {
+            session.execute_as(parsed, &parsed.summary, file.as_slice(), output).map(Some)
         })
         .map(drop)
     }
@@ -253,34 +244,27 @@ impl Connection<'_> {
         &mut self,
         encode: RowEncoder,
         has_more_results: bool,
-        execute: impl FnOnce(&mut Session, &mut dyn Sink) -> Result<Option<Done>>,
+        execute: impl FnOnce(&mut Session, &mut dyn Output) -> Result<Option<Done>>,
     ) -> Result<bool> {
         let status = Status { has_more_results, warnings: 0, ..self.status() };
-        let mut writer = ResultWriter {
-            packets: &mut self.packets,
-            status,
-            charset: self.session.settings().results_charset,
-            encode,
-            columns: Vec::new(),
-            row: Vec::new(),
-        };
+        let charset = self.session.settings().results_charset;
+        let mut writer = ResultWriter::new(&mut self.packets, status, charset, encode);
         let Some(mut done) = execute(&mut self.session, &mut writer)? else { return Ok(false) };
         if self.capabilities & capability::FOUND_ROWS != 0 {
             done.affected_rows += take(&mut done.unchanged_rows);
         }
-        let (has_rows, status) =
-            (!writer.columns.is_empty(), Status { has_more_results, ..self.status() });
-        self.packets.send(&if has_rows {
-            response::eof(status)
-        } else {
-            response::ok(&done, status)
-        })?;
+        let (has_rows, status) = (writer.has_begun(), Status { has_more_results, ..self.status() });
+        match has_rows {
+            true => self.packets.send(&response::eof(status))?,
+            false => self.packets.send(&response::ok(&done, status))?,
+        }
         Ok(true)
     }
 
     fn prepare(&mut self, text: &[u8]) -> Result<()> {
         self.statements.check_room(text.len())?;
-        let parsed = Script::in_dialect(text, self.session.settings().dialect)?.only()?;
+        let dialect = self.session.settings().dialect;
+        let parsed = self.session.instance.texts.parse(text.to_vec(), dialect, Origin::Client)?;
         let columns = self.session.describe(&parsed)?;
         let count = |count: usize| {
             u16::try_from(count).map_err(|_| error!(TooComplex, "Too many placeholders or columns"))
@@ -321,30 +305,4 @@ impl Connection<'_> {
         self.session.note_failure(error);
         self.packets.send(&response::error(error))
     }
-}
-
-impl Sink for ResultWriter<'_, '_> {
-    fn columns(&mut self, columns: Vec<ResultColumn>) -> public::Result<()> {
-        let mut count = Vec::new();
-        put_length(&mut count, columns.len() as u64);
-        self.packets.send(&count)?;
-        self.columns = columns;
-        Ok(send_columns(self.packets, &self.columns, self.status, self.charset)?)
-    }
-
-    fn row(&mut self, row: &[Value]) -> public::Result<()> {
-        self.row.clear();
-        (self.encode)(&self.columns, row, &mut self.row);
-        Ok(self.packets.send(&self.row)?)
-    }
-}
-
-fn send_columns(
-    packets: &mut Packets<'_>,
-    columns: &[ResultColumn],
-    status: Status,
-    charset: Charset,
-) -> Result<()> {
-    columns.iter().try_for_each(|it| packets.send(&response::column(it, charset)))?;
-    if columns.is_empty() { Ok(()) } else { packets.send(&response::eof(status)) }
 }

@@ -16,6 +16,9 @@ const PAYLOAD_BYTES_MAX: usize = 0xff_ffff;
 /// Output is sent when it has reached this size, so a slow client slows its query down.
 const FLUSH_BYTES: usize = 32 << 10;
 
+/// Maximum memory that is taken for a packet before its bytes arrive.
+const RESERVED_BYTES_MAX: usize = 8 << 10;
+
 /// The stream of a connection. Reads are small, so it should buffer them.
 pub trait Transport: Read + Write {
     /// Limits the time until all of the next request has arrived, and the time of each write.
@@ -47,7 +50,7 @@ impl Packets<'_> {
         Packets { transport, sequence: 0, output: Vec::new() }
     }
 
-    /// Sends the pending output, and reads a payload. Memory grows only as bytes arrive.
+    /// Sends the pending output, and reads a payload. Beyond its first bytes, memory grows only as they arrive.
     pub(super) fn receive(&mut self, limit: usize) -> Result<Vec<u8>> {
         self.flush()?;
         let mut payload = Vec::new();
@@ -59,6 +62,7 @@ impl Packets<'_> {
             if payload.len() + length > limit {
                 bail!(PacketTooLarge, "Got a packet bigger than {limit} bytes");
             }
+            payload.reserve(length.min(RESERVED_BYTES_MAX));
             if (&mut *self.transport).take(length as u64).read_to_end(&mut payload)? < length {
                 return Err(io::Error::from(io::ErrorKind::UnexpectedEof).into());
             }
@@ -71,7 +75,8 @@ impl Packets<'_> {
     pub(super) fn send(&mut self, payload: &[u8]) -> Result<()> {
         let (full, rest) = payload.as_chunks::<PAYLOAD_BYTES_MAX>();
         for part in full.iter().map(|it| it.as_slice()).chain([rest]) {
-            self.output.extend((part.len() as u32 | u32::from(self.sequence) << 24).to_le_bytes());
+            let header = part.len() as u32 | u32::from(self.sequence) << 24;
+            self.output.extend_from_slice(&header.to_le_bytes());
             self.output.extend_from_slice(part);
             self.sequence = self.sequence.wrapping_add(1);
         }

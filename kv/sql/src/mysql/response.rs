@@ -3,13 +3,12 @@
 use bytes::BufMut;
 use chrono::Datelike;
 
-use super::wire::{NATIVE_PASSWORD, field, put_length, put_string};
+use super::wire::{NATIVE_PASSWORD, field, put_length, put_string, put_string_by};
 use crate::datum::time::{self, DAY, HOUR, MINUTE, SECOND};
 use crate::datum::{Charset, Length, Type, Value, number};
 use crate::error::Error;
 use crate::result::{Done, ResultColumn};
 use crate::session::VERSION;
-use crate::value;
 
 /// Collation ids. All clients recognize `utf8mb4_general_ci` as UTF-8.
 const UTF8: u8 = 45;
@@ -74,8 +73,9 @@ pub(super) fn ok(done: &Done, status: Status) -> Vec<u8> {
     out
 }
 
-pub(super) fn eof(status: Status) -> Vec<u8> {
-    [&[0xfe][..], &status.warnings.to_le_bytes(), &status.flags().to_le_bytes()].concat()
+pub(super) fn eof(status: Status) -> [u8; 5] {
+    let ([a, b], [c, d]) = (status.warnings.to_le_bytes(), status.flags().to_le_bytes());
+    [0xfe, a, b, c, d]
 }
 
 pub(super) fn error(Error { cause, message, .. }: &Error) -> Vec<u8> {
@@ -125,17 +125,14 @@ pub(super) fn column(column: &ResultColumn, charset: Charset) -> Vec<u8> {
     out
 }
 
-pub(super) fn text_row(columns: &[ResultColumn], row: &[value::Value], out: &mut Vec<u8>) {
-    for (column, value) in columns.iter().zip(row) {
-        put_text(out, &(&column.ty).into(), &value.into());
-    }
+pub(super) fn text_row(types: &[Type], row: &[Value], out: &mut Vec<u8>) {
+    types.iter().zip(row).for_each(|(ty, value)| put_text(out, ty, value));
 }
 
-pub(super) fn binary_row(columns: &[ResultColumn], row: &[value::Value], out: &mut Vec<u8>) {
+pub(super) fn binary_row(types: &[Type], row: &[Value], out: &mut Vec<u8>) {
     // A zero, and a bitmap of nulls whose first two bits are unused.
     out.resize(1 + (row.len() + 2).div_ceil(8), 0);
-    for ((column, value), bit) in columns.iter().zip(row).zip(2..) {
-        let (ty, value) = (&Type::from(&column.ty), &Value::from(value));
+    for ((ty, value), bit) in types.iter().zip(row).zip(2..) {
         let (code, _) = wire_type(ty);
         match (code, field::integer_bytes(code)) {
             _ if value.is_null() => out[1 + bit / 8] |= 1 << (bit % 8),
@@ -145,30 +142,21 @@ pub(super) fn binary_row(columns: &[ResultColumn], row: &[value::Value], out: &m
             _ if value.is_zero_date() => out.push(0),
             (field::DATE | field::DATETIME | field::TIMESTAMP, _) => {
                 let moment = value.to_datetime().unwrap_or_default();
-                let clock =
-                    if code == field::DATE { Vec::new() } else { clock(time::of_day(moment)) };
-                put_string(
-                    out,
-                    &[
-                        &(moment.year() as u16).to_le_bytes()[..],
-                        &[moment.month() as u8, moment.day() as u8],
-                        &clock,
-                    ]
-                    .concat(),
-                );
+                put_string_by(out, |out| {
+                    out.put_u16_le(moment.year() as u16);
+                    out.extend([moment.month() as u8, moment.day() as u8]);
+                    if code != field::DATE {
+                        put_clock(out, time::of_day(moment));
+                    }
+                });
             }
             (field::TIME, _) => {
                 let micros = value.to_time().unwrap_or_default();
-                let days = (micros / DAY).unsigned_abs() as u32;
-                put_string(
-                    out,
-                    &[
-                        &[u8::from(micros < 0)][..],
-                        &days.to_le_bytes(),
-                        &clock((micros % DAY).abs()),
-                    ]
-                    .concat(),
-                );
+                put_string_by(out, |out| {
+                    out.push((micros < 0).into());
+                    out.put_u32_le((micros / DAY).unsigned_abs() as u32);
+                    put_clock(out, (micros % DAY).abs());
+                });
             }
             _ => put_text(out, ty, value),
         }
@@ -185,18 +173,18 @@ fn put_text(out: &mut Vec<u8>, ty: &Type, value: &Value) {
         (Type::Bit(bits), Value::Int(int)) => {
             put_string(out, &int.to_be_bytes()[16 - usize::from(bits.div_ceil(8))..])
         }
-        _ => put_string(out, &value.to_bytes()),
+        (_, Value::Text(text, _)) => put_string(out, text.as_bytes()),
+        (_, Value::Bytes(_) | Value::Json(_)) => put_string(out, &value.to_bytes()),
+        _ => put_string_by(out, |out| value.print(out)),
     }
 }
 
-/// Encodes a time of day.
-fn clock(micros: i64) -> Vec<u8> {
-    let mut out =
-        [micros / HOUR, micros / MINUTE % 60, micros / SECOND % 60].map(|it| it as u8).to_vec();
+/// Appends a time of day.
+fn put_clock(out: &mut Vec<u8>, micros: i64) {
+    out.extend([micros / HOUR, micros / MINUTE % 60, micros / SECOND % 60].map(|it| it as u8));
     if micros % SECOND != 0 {
         out.put_u32_le((micros % SECOND) as u32);
     }
-    out
 }
 
 /// Returns the number of a type, and the greatest length of its values as text.

@@ -50,12 +50,12 @@ impl Statements {
     /// Adds a statement, and returns its id.
     pub(super) fn add(
         &mut self,
-        parsed: Parsed,
+        parsed: Arc<Parsed>,
         database: Option<Arc<str>>,
         text_bytes: usize,
     ) -> u32 {
         self.last_id = self.last_id.wrapping_add(1);
-        let prepared = Prepared { parsed: parsed.into(), database, text_bytes, types: Vec::new() };
+        let prepared = Prepared { parsed, database, text_bytes, types: Vec::new() };
         self.by_id.insert(self.last_id.into(), prepared);
         self.last_id
     }

@@ -116,12 +116,28 @@ pub(super) fn put_length(out: &mut Vec<u8>, int: u64) {
         _ => (0xfe, 8),
     };
     out.push(first);
-    out.put_uint_le(int, bytes);
+    if bytes > 0 {
+        out.put_uint_le(int, bytes);
+    }
 }
 
 pub(super) fn put_string(out: &mut Vec<u8>, bytes: &[u8]) {
     put_length(out, bytes.len() as u64);
     out.extend_from_slice(bytes);
+}
+
+/// The same for the bytes that `write` appends. They are copied only if their length takes more than one byte.
+pub(super) fn put_string_by(out: &mut Vec<u8>, write: impl FnOnce(&mut Vec<u8>)) {
+    let at = out.len();
+    out.push(0);
+    write(out);
+    match out.len() - at - 1 {
+        length @ ..0xfb => out[at] = length as u8,
+        _ => {
+            let bytes = out.split_off(at);
+            put_string(out, &bytes[1..]);
+        }
+    }
 }
 
 pub(super) fn malformed() -> Error {

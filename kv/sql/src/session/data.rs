@@ -2,15 +2,17 @@
 
 use std::sync::Arc;
 
-use super::plans::{Planned, Snapshot};
+use super::plans::Snapshot;
 use super::transaction::Access;
 use super::{Session, maintenance};
 use crate::catalog::Table;
 use crate::datum::{Collation, Value};
 use crate::error::{Error, Kind, Result, bail, public};
 use crate::executor::{Changes, Collected, Executor, Resources};
+use crate::instance::{PlanId, Planned};
+use crate::output::{Heading, Output, ToSink};
 use crate::plan::Statement;
-use crate::result::{Done, ResultColumn, Rows, Sink};
+use crate::result::{Done, ResultColumn, Rows};
 use crate::store::{Interrupt, Txn};
 use crate::syntax::Parsed;
 use crate::syntax::ast::{self, Data, Locking};
@@ -24,7 +26,7 @@ pub(super) struct Request<'a> {
     pub(super) has_tables: bool,
     pub(super) locking: Option<Locking>,
     /// The id under which its plan is kept; `None` for a part of a statement.
-    pub(super) id: Option<u64>,
+    pub(super) id: Option<PlanId>,
 }
 
 /// Result of one run of a statement.
@@ -53,8 +55,9 @@ impl Session {
         self.process.interrupt.reset(None);
         Ok(match &parsed.statement {
             ast::Statement::Data(data) => {
-                let ts = parsed.has_tables.then(|| self.instance.store.timestamp()).transpose()?;
-                self.plan(data, Request::default(), ts.map(Snapshot::at))?.columns.clone()
+                let planned = self.plan_for_description(parsed, data);
+                self.plans.end_statement();
+                planned?.heading.columns.clone()
             }
             ast::Statement::Explain(_) | ast::Statement::ExplainAnalyze(_) => {
                 Rows::new(EXPLAIN_COLUMNS, Vec::new()).columns
@@ -67,11 +70,23 @@ impl Session {
         })
     }
 
+    /// Plans a statement without its parameters. It takes no timestamp if the cached catalog accepts the statement.
+    fn plan_for_description(&self, parsed: &Parsed, data: &Data) -> Result<Arc<Planned>> {
+        let (store, id) = (&self.instance.store, Some(PlanId::of_description(parsed)));
+        if let Some((catalog, checked)) = store.unexpired_catalog()
+            && let Ok(planned) = self.plan_with(&catalog, (data, id), &[], Snapshot::at(checked))
+        {
+            return Ok(planned);
+        }
+        let ts = parsed.has_tables.then(|| store.timestamp()).transpose()?;
+        self.plan(data, Request { id, ..Request::default() }, ts.map(Snapshot::at))
+    }
+
     pub(super) fn data(
         &mut self,
         data: &Data,
         request: Request<'_>,
-        sink: &mut dyn Sink,
+        output: &mut dyn Output,
     ) -> Result<Done> {
         let access = match (data, request.locking) {
             (Data::Query(_), None) => Access::Read,
@@ -88,7 +103,7 @@ impl Session {
             {
                 planned = session.plan(data, request, Some(Snapshot::of(txn)))?;
             }
-            session.run(&planned, request, txn, request.locking.is_none().then_some(&mut *sink))
+            session.run(&planned, request, txn, request.locking.is_none().then_some(&mut *output))
         };
         let single = if access == Access::Read && request.has_tables {
             self.get_latest(data, request)?
@@ -103,7 +118,7 @@ impl Session {
             None => run(self, None)?,
         };
         if let Some((planned, rows)) = rows {
-            send(&planned.columns, rows, sink, &self.process.interrupt)?;
+            send(&planned.heading, rows, output, &self.process.interrupt)?;
         }
         let Changes { rows, affected, unchanged, duplicates, generated_id, last_id, .. } = changes;
         let info = match data {
@@ -131,7 +146,7 @@ impl Session {
 
     pub(super) fn query(&mut self, query: ast::Query, request: Request<'_>) -> Result<Rows> {
         let mut rows = Rows::default();
-        self.data(&Data::Query(query), request, &mut rows).map(|_| rows)
+        self.data(&Data::Query(query), request, &mut ToSink::new(&mut rows)).map(|_| rows)
     }
 
     pub(super) fn evaluate(&mut self, expr: &ast::Expr, request: Request<'_>) -> Result<Value> {
@@ -246,30 +261,27 @@ impl Session {
             )
     }
 
-    /// Runs a plan. The rows of a query go to `sink` as they are found, or else into the outcome.
+    /// Runs a plan. The rows of a query go to `output` as they are found, or else into the outcome.
     fn run(
         &self,
         planned: &Arc<Planned>,
         request: Request<'_>,
         txn: Option<&mut Txn>,
-        sink: Option<&mut (dyn Sink + '_)>,
+        output: Option<&mut (dyn Output + '_)>,
     ) -> Result<Outcome> {
         let parameters = planned.parameters(request.parameters);
         let (mut executor, mut outcome) =
             (self.executor(planned, &parameters, txn), Outcome::default());
-        match (&planned.statement, sink) {
+        match (&planned.statement, output) {
             (Statement::Query(query), None) => {
                 let rows = executor.collect(&query.plan, &planned.outputs)?;
                 (outcome.found_rows, outcome.rows) = (rows.len, Some((planned.clone(), rows)));
             }
-            (Statement::Query(query), Some(sink)) => {
-                sink.columns(planned.columns.clone())?;
-                let mut public = Vec::new();
+            (Statement::Query(query), Some(output)) => {
+                output.heading(&planned.heading)?;
                 executor.stream(&query.plan, &planned.outputs, |row| {
-                    public.clear();
-                    public.extend(as_public(row, &planned.columns));
                     outcome.found_rows += 1;
-                    Ok(sink.row(&public)?)
+                    output.row(&planned.heading, row)
                 })?;
             }
             (Statement::Update { rows, .. } | Statement::Delete { rows, .. }, _)
@@ -296,20 +308,16 @@ impl Session {
 
 /// Sends collected rows. The first is sent in any case: a killed `SLEEP` has a result.
 fn send(
-    columns: &[ResultColumn],
+    heading: &Heading,
     rows: Collected,
-    sink: &mut dyn Sink,
+    output: &mut dyn Output,
     interrupt: &Interrupt,
 ) -> Result<()> {
-    sink.columns(columns.to_vec())?;
+    output.heading(heading)?;
     rows.into_rows().enumerate().try_for_each(|(at, row)| {
         if at > 0 {
             interrupt.check()?;
         }
-        Ok(sink.row(&Vec::from_iter(as_public(&row?, columns)))?)
+        output.row(heading, &row?)
     })
-}
-
-fn as_public(row: &[Value], columns: &[ResultColumn]) -> impl Iterator<Item = crate::value::Value> {
-    row.iter().zip(columns).map(|(value, it)| value.to_public_as(&it.ty))
 }

@@ -5,6 +5,7 @@ use super::data::Request;
 use super::plans::Snapshot;
 use crate::ddl::Ddl;
 use crate::error::Result;
+use crate::output::ToSink;
 use crate::planner::Dependencies;
 use crate::result::{Done, Rows};
 use crate::syntax::ast::{self, Account, Data, Definition, Filling, TableName};
@@ -61,7 +62,8 @@ impl Session {
             ignore: *ignore,
             replace: *replace,
         };
-        let done = self.data(&Data::Insert(insert), request, &mut Rows::default());
+        let done =
+            self.data(&Data::Insert(insert), request, &mut ToSink::new(&mut Rows::default()));
         let done = done
             .and_then(|done| if is_temporary { Ok(done) } else { self.commit().map(|()| done) });
         if done.is_err() {

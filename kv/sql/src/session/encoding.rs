@@ -2,19 +2,16 @@
 //!
 //! Statements are parsed as UTF-8. In `latin1`, which some clients choose from their locale, they must be ASCII.
 
-use std::borrow::Cow;
-
 use super::Session;
 use crate::datum::charset::to_latin1;
-use crate::datum::{Charset, Collation};
+use crate::datum::{Charset, Collation, Value};
 use crate::error::{Error, Result, public};
-use crate::result::{ResultColumn, Sink};
+use crate::output::{Heading, Output};
 use crate::syntax::Parsed;
-use crate::value::Value;
 
 /// Converts the text of rows to `character_set_results`.
 pub(super) struct Encoder<'a> {
-    sink: &'a mut dyn Sink,
+    output: &'a mut dyn Output,
     charset: Charset,
 }
 
@@ -53,30 +50,32 @@ impl Session {
         Ok(())
     }
 
-    pub(super) fn encoder<'a>(&self, sink: &'a mut dyn Sink) -> Encoder<'a> {
-        Encoder { sink, charset: self.settings().results_charset }
+    pub(super) fn encoder<'a>(&self, output: &'a mut dyn Output) -> Encoder<'a> {
+        Encoder { output, charset: self.settings().results_charset }
     }
 }
 
-impl Sink for Encoder<'_> {
-    fn columns(&mut self, columns: Vec<ResultColumn>) -> public::Result<()> {
-        self.sink.columns(columns)
+impl Output for Encoder<'_> {
+    fn heading(&mut self, heading: &Heading) -> Result<()> {
+        self.output.heading(heading)
     }
 
-    fn row(&mut self, row: &[Value]) -> public::Result<()> {
-        let is_ascii = |value: &Value| !matches!(value, Value::Text(text, _) if !text.is_ascii());
-        if self.charset == Charset::Utf8mb4 || row.iter().all(is_ascii) {
-            return self.sink.row(row);
-        }
-        let encode = |value: &Value| match (value, self.charset) {
-            (Value::Text(text, _), Charset::Latin1) if !text.is_ascii() => to_latin1(text).into(),
-            (Value::Text(text, collation), charset)
-                if let Cow::Owned(text) = charset.restrict(text) =>
-            {
-                Value::Text(text.into(), *collation)
-            }
-            _ => value.clone(),
+    fn row(&mut self, heading: &Heading, row: &[Value]) -> Result<()> {
+        let may_change = |value: &Value| {
+            matches!(value, Value::Text(..) | Value::Json(_)) && !value.to_bytes().is_ascii()
         };
-        self.sink.row(&row.iter().map(encode).collect::<Vec<_>>())
+        if self.charset == Charset::Utf8mb4 || !row.iter().any(may_change) {
+            return self.output.row(heading, row);
+        }
+        let encode = |value: &Value| match self.charset {
+            _ if !may_change(value) => value.clone(),
+            Charset::Latin1 => to_latin1(&value.to_text()).into(),
+            charset => {
+                let collation =
+                    if let Value::Text(_, it) = value { *it } else { Collation::Binary };
+                Value::Text(charset.restrict(&value.to_text()).into(), collation)
+            }
+        };
+        self.output.row(heading, &row.iter().map(encode).collect::<Vec<_>>())
     }
 }

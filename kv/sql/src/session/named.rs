@@ -6,7 +6,8 @@ use super::Session;
 use super::data::Request;
 use crate::datum::PACKET_BYTES_MAX;
 use crate::error::{Error, Result, bail, error};
-use crate::result::{Done, Sink};
+use crate::output::Output;
+use crate::result::Done;
 use crate::syntax::ast::{Definition, Expr, Statement};
 use crate::syntax::{Dialect, Parsed, Script};
 use crate::value::Value;
@@ -28,13 +29,13 @@ impl Session {
         parsed: &Parsed,
         database: Option<&str>,
         parameters: &[Value],
-        sink: &mut dyn Sink,
+        output: &mut dyn Output,
     ) -> Result<Done> {
         if self.database.as_deref() == database || matches!(parsed.statement, Statement::Use(_)) {
-            return self.execute_as(parsed, &parsed.summary, parameters, sink);
+            return self.execute_as(parsed, &parsed.summary, parameters, output);
         }
         let selected = std::mem::replace(&mut self.database, database.map(str::to_owned));
-        let result = self.execute_as(parsed, &parsed.summary, parameters, sink);
+        let result = self.execute_as(parsed, &parsed.summary, parameters, output);
         let is_dropped = |selected: &String| {
             matches!(&parsed.statement, Statement::Define(it)
                 if matches!(&**it, Definition::DropDatabase { name, .. } if name == selected))
@@ -73,7 +74,7 @@ impl Session {
         name: &str,
         values: &[Expr],
         request: Request<'_>,
-        sink: &mut dyn Sink,
+        output: &mut dyn Output,
     ) -> Result<Done> {
         let Named { text, dialect, database } =
             self.named.get(name).ok_or_else(|| unknown(name))?;
@@ -81,7 +82,7 @@ impl Session {
         let values =
             values.iter().map(|value| self.evaluate(value, request).map(|it| it.to_public()));
         let values = values.collect::<Result<Vec<_>>>()?;
-        self.execute_prepared(&parsed, database.as_deref(), &values, sink)
+        self.execute_prepared(&parsed, database.as_deref(), &values, output)
     }
 }
 

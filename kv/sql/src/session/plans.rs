@@ -1,18 +1,18 @@
 //! Plans statements, and keeps the plans of those that may come again: [`Plans`].
 
-use std::borrow::Cow;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use client::Timestamp;
 use foldhash::HashMap;
 
 use super::Session;
-use crate::catalog::{AllStatistics, Catalog, References, Table};
-use crate::datum::{Collation, Value, Zone};
+use crate::catalog::Catalog;
+use crate::datum::Value;
 use crate::error::Result;
-use crate::mode::SqlMode;
-use crate::plan::{Slot, Statement, slots_of};
-use crate::planner::{Conversion, Dependencies, Environment, Guard, Planner};
+use crate::instance::{Kept, PlanId, Planned};
+use crate::output::Heading;
+use crate::plan::{Statement, slots_of};
+use crate::planner::{Dependencies, Environment, Guard, Planner};
 use crate::result::ResultColumn;
 use crate::store::Txn;
 use crate::syntax::ast::{Data, Expr, Limit, Query};
@@ -24,23 +24,6 @@ const PLANS_MAX: usize = 128;
 const SIZE_MAX: usize = 2000;
 const PARAMETER_BYTES_MAX: usize = 16 << 10;
 
-/// A statement that is ready to run.
-pub(super) struct Planned {
-    pub(super) statement: Statement,
-    pub(super) slots: usize,
-    /// Of a query: whether it reads each slot, the slots of its result, and their description.
-    pub(super) read_slots: Vec<bool>,
-    pub(super) outputs: Vec<Slot>,
-    pub(super) columns: Vec<ResultColumn>,
-    /// Its table, if it reads one row by a unique key, and so needs no snapshot.
-    pub(super) single_get: Option<Arc<Table>>,
-    /// Of a write: the foreign keys of its catalog.
-    pub(super) references: Option<Arc<References>>,
-    /// The time of its statement, if it serves only one and may contain that time.
-    pub(super) now: Option<chrono::NaiveDateTime>,
-    conversions: Vec<Conversion>,
-}
-
 /// The transaction for which a statement is planned.
 #[derive(Clone, Copy)]
 pub(super) struct Snapshot {
@@ -48,48 +31,16 @@ pub(super) struct Snapshot {
     pub(super) is_serializable: bool,
 }
 
-/// Plans by the id of their parsed statement.
+/// The plans of a session.
 #[derive(Default)]
 pub(super) struct Plans(Mutex<State>);
 
 #[derive(Default)]
 struct State {
-    kept: HashMap<u64, Kept>,
+    /// Each with whether it was used again.
+    kept: HashMap<PlanId, (Arc<Kept>, bool)>,
     /// The plan that is dropped when the running statement ends.
-    transient: Option<u64>,
-}
-
-/// A plan with all that it depends on.
-struct Kept {
-    planned: Arc<Planned>,
-    /// Weak references keep their addresses from being used again.
-    catalog: Weak<Catalog>,
-    statistics: Weak<AllStatistics>,
-    user: String,
-    database: Option<String>,
-    settings: (u64, Collation, SqlMode, Zone, bool, Option<u64>),
-    complete_since: Timestamp,
-    guards: Vec<Guard>,
-    is_reused: bool,
-}
-
-impl Planned {
-    /// Returns the parameters of an execution for which it was chosen, followed by their conversions.
-    pub(super) fn parameters<'a>(&self, given: &'a [Value]) -> Cow<'a, [Value]> {
-        if self.conversions.is_empty() {
-            return given.into();
-        }
-        let converted = |it: &Conversion| it.apply(given).expect("the plan was chosen for them");
-        given.iter().cloned().chain(self.conversions.iter().map(converted)).collect()
-    }
-}
-
-impl Kept {
-    fn admits(&self, parameters: &[Value]) -> bool {
-        self.guards.len() == parameters.len()
-            && self.guards.iter().zip(parameters).all(|(guard, value)| guard.admits(value))
-            && self.planned.conversions.iter().all(|it| it.apply(parameters).is_some())
-    }
+    transient: Option<PlanId>,
 }
 
 impl Snapshot {
@@ -117,22 +68,30 @@ impl Plans {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn keep(&self, id: u64, kept: Kept, is_transient: bool) {
+    /// Returns a plan if it fits.
+    fn get(&self, id: PlanId, fits: impl Fn(&Kept) -> bool) -> Option<Arc<Planned>> {
+        let mut state = self.state();
+        let (kept, is_reused) = state.kept.get_mut(&id).filter(|it| fits(&it.0))?;
+        *is_reused = true;
+        Some(kept.planned.clone())
+    }
+
+    fn keep(&self, id: PlanId, kept: Arc<Kept>, is_transient: bool) {
         let mut state = self.state();
         while state.kept.len() >= PLANS_MAX {
-            state.kept.retain(|_, it| std::mem::take(&mut it.is_reused));
+            state.kept.retain(|_, (_, is_reused)| std::mem::take(is_reused));
         }
-        state.kept.insert(id, kept);
+        state.kept.insert(id, (kept, false));
         state.transient = is_transient.then_some(id);
     }
 }
 
 impl Session {
-    /// Returns the plan of a statement. With the `id` of its parsed form, it may be an earlier one, and is kept.
+    /// Returns the plan of a statement. With an `id`, it may be an earlier one, and is kept.
     pub(super) fn plan_with(
         &self,
         catalog: &Arc<Catalog>,
-        (data, id): (&Data, Option<u64>),
+        (data, id): (&Data, Option<PlanId>),
         parameters: &[Value],
         snapshot: Snapshot,
     ) -> Result<Arc<Planned>> {
@@ -146,18 +105,17 @@ impl Session {
             snapshot.is_serializable,
             limit,
         );
-        if let Some(id) = id
-            && let Some(kept) = self.plans.state().kept.get_mut(&id)
-            && (kept.catalog.as_ptr() == Arc::as_ptr(catalog)
-                && kept.statistics.ptr_eq(&statistics))
-            && (&kept.user, &kept.database, kept.settings) == (&self.user, &self.database, settings)
-            && kept.complete_since <= snapshot.read_ts
-            && kept.admits(parameters)
-        {
-            kept.is_reused = true;
-            return Ok(kept.planned.clone());
+        let fits = |kept: &Kept| {
+            (kept.catalog.as_ptr() == Arc::as_ptr(catalog) && kept.statistics.ptr_eq(&statistics))
+                && (&kept.user, &kept.database, kept.settings)
+                    == (&self.user, &self.database, settings)
+                && kept.complete_since <= snapshot.read_ts
+                && kept.admits(parameters)
+        };
+        if let Some(planned) = id.and_then(|id| self.earlier_plan(id, fits)) {
+            return Ok(planned);
         }
-        let dependencies = Dependencies::new(id.is_some());
+        let dependencies = Dependencies::new(id.is_some_and(|it| !it.is_description));
         let limited = limit.and_then(|it| limited(data, it));
         let (planned, size) =
             self.with_environment(catalog, parameters, snapshot, &dependencies, |it| {
@@ -185,11 +143,38 @@ impl Session {
                 settings,
                 complete_since,
                 guards,
-                is_reused: false,
             };
-            self.plans.keep(id, kept, is_large || dependencies.is_transient());
+            self.keep_plan(
+                id,
+                kept,
+                Some(size).filter(|_| !is_large && !dependencies.is_transient()),
+            );
         }
         Ok(planned)
+    }
+
+    /// Returns a plan of this session that fits, or else one of another.
+    fn earlier_plan(&self, id: PlanId, fits: impl Fn(&Kept) -> bool) -> Option<Arc<Planned>> {
+        self.plans.get(id, &fits).or_else(|| {
+            let kept = self.instance.plans.get(&self.shared_key(id)?).filter(|it| fits(it))?;
+            self.plans.keep(id, kept.clone(), false);
+            Some(kept.planned.clone())
+        })
+    }
+
+    /// Keeps a plan of some size; without one, only until the statement ends.
+    fn keep_plan(&self, id: PlanId, kept: Kept, size: Option<usize>) {
+        let kept = Arc::new(kept);
+        if let Some((key, size)) = self.shared_key(id).zip(size) {
+            self.instance.plans.insert(key, kept.clone(), size);
+        }
+        self.plans.keep(id, kept, size.is_none());
+    }
+
+    /// Returns `None` if the plan is only this session's. A temporary table may hide another one.
+    fn shared_key(&self, id: PlanId) -> Option<(PlanId, u64, Option<String>)> {
+        (id.is_shared && self.temporary.is_empty())
+            .then(|| (id, self.user_id, self.database.clone()))
     }
 
     pub(super) fn with_environment<T>(
@@ -254,7 +239,7 @@ fn plan(environment: Environment<'_>, data: &Data) -> Result<(Planned, usize)> {
         slots,
         read_slots,
         outputs,
-        columns,
+        heading: Heading::new(columns),
         single_get,
         references,
         now,

@@ -1,38 +1,16 @@
-//! Statements that arrive as text, and the parsed [templates](Template) of recent ones: [`Templates`].
+//! Statements that arrive as text. Those with the same [`Template`] are parsed and planned once.
 
-use std::sync::Arc;
-
-use foldhash::HashMap;
+use std::borrow::Cow;
 
 use super::Session;
 use crate::error::{Result, public};
+use crate::output::{Output, ToSink};
 use crate::result::{Done, Sink};
-use crate::syntax::{self, Dialect, Parsed, Script, Template};
-
-/// Maximum number of templates of a session. When it is reached, those that were not used twice are dropped.
-const TEMPLATES_MAX: usize = 128;
+use crate::syntax::ast::Origin;
+use crate::syntax::{Parsed, Script, Template};
 
 /// Maximum bytes of a text in the process list and the log.
 const SUMMARY_BYTES_MAX: usize = 1024;
-
-/// Parsed statements by their templates and dialects, each with whether it was used again.
-#[derive(Default)]
-pub(super) struct Templates(HashMap<(Vec<u8>, Dialect), (Arc<Parsed>, bool)>);
-
-impl Templates {
-    fn parse(&mut self, key: (Vec<u8>, Dialect)) -> Option<Arc<Parsed>> {
-        if let Some((parsed, is_reused)) = self.0.get_mut(&key) {
-            *is_reused = true;
-            return Some(parsed.clone());
-        }
-        let parsed = Arc::new(syntax::template(&key.0, key.1).ok()?);
-        while self.0.len() >= TEMPLATES_MAX {
-            self.0.retain(|_, (_, is_reused)| std::mem::take(is_reused));
-        }
-        self.0.insert(key, (parsed.clone(), false));
-        Some(parsed)
-    }
-}
 
 impl Session {
     /// Parses and executes a single statement. Statements that differ only in the values that they compare or store share
@@ -41,7 +19,7 @@ impl Session {
     /// # Errors
     /// As [`Script::only_statement`] and [`Session::execute`].
     pub fn execute_text(&mut self, text: &[u8], sink: &mut dyn Sink) -> public::Result<Done> {
-        match self.execute_by_template(text, sink) {
+        match self.execute_by_template(text, &mut ToSink::new(sink)) {
             Some(result) => Ok(result?),
             None => {
                 let script = Script::in_dialect(text, self.settings().dialect)?;
@@ -63,13 +41,20 @@ impl Session {
     pub(crate) fn execute_by_template(
         &mut self,
         text: &[u8],
-        sink: &mut dyn Sink,
+        output: &mut dyn Output,
     ) -> Option<Result<Done>> {
         let dialect = self.settings().dialect;
         let template = Template::of(text, dialect)?;
-        let parsed = self.templates.parse((template.text, dialect))?;
-        let summary = String::from_utf8_lossy(text.trim_ascii());
-        let summary = &summary[..summary.floor_char_boundary(SUMMARY_BYTES_MAX)];
-        Some(self.execute_as(&parsed, summary, &template.parameters, sink))
+        let parsed = self.instance.texts.parse(template.text, dialect, Origin::Template).ok()?;
+        let summary = &summary(text.trim_ascii());
+        Some(self.execute_as(&parsed, summary, &template.parameters, output))
     }
+}
+
+/// Returns the beginning of a text, for the process list and the log.
+fn summary(text: &[u8]) -> Cow<'_, str> {
+    let is_start = |at: &usize| text.get(*at).is_none_or(|byte| !matches!(byte, 0x80..0xc0));
+    let start = &text[..(0..=SUMMARY_BYTES_MAX.min(text.len())).rfind(is_start).unwrap_or(0)];
+    // The lossy conversion alone would check byte by byte.
+    str::from_utf8(start).map_or_else(|_| String::from_utf8_lossy(start), Cow::Borrowed)
 }

@@ -3,6 +3,9 @@
 mod settings;
 
 use std::collections::BTreeMap;
+use std::sync::LazyLock;
+
+use foldhash::HashMap;
 
 use crate::datum::{Charset, Collation, PACKET_BYTES_MAX, Value, Zone};
 use crate::error::{Result, bail, error};
@@ -233,7 +236,9 @@ fn find(name: &str) -> Option<(&'static str, Domain)> {
         "tx_read_only" => "transaction_read_only",
         name => name,
     };
-    SYSTEM.iter().find(|it| it.0 == name).copied()
+    static BY_NAME: LazyLock<HashMap<&str, Domain>> =
+        LazyLock::new(|| SYSTEM.iter().copied().collect());
+    BY_NAME.get_key_value(name).map(|(name, domain)| (*name, *domain))
 }
 
 impl Domain {

@@ -80,21 +80,27 @@ impl Store {
     /// Returns a catalog that has all changes whose statements have ended by now, with a timestamp at which it was
     /// current. Under load that needs no request. `None` if there is no clock or no lease, or the cluster is too slow for it.
     pub(crate) fn recent_catalog(&self) -> Result<Option<(Arc<Catalog>, Timestamp)>> {
-        let is_within = |quarters: u64| {
-            let times = self.cluster.clock().zip(*self.schema.confirmed.lock());
-            let age = times.map(|(now, it)| now.saturating_sub(it));
-            age.is_some_and(|age| age < Duration::from_millis(LEASE_MS * quarters / 4))
-        };
-        if !is_within(1) && self.cluster.clock().is_some() {
+        if !self.is_confirmed_within(1) && self.cluster.clock().is_some() {
             let renewal = self.schema.renewal.try_lock();
-            if renewal.is_some() || !is_within(3) {
+            if renewal.is_some() || !self.is_confirmed_within(3) {
                 self.current_catalog()?;
                 self.revoke_other_claim();
             }
         }
-        Ok(is_within(3)
-            .then(|| self.schema.cached.lock())
-            .map(|it| (it.catalog.clone(), it.checked)))
+        Ok(self.unexpired_catalog())
+    }
+
+    /// Returns the [recent](Store::recent_catalog) catalog if that takes no request. It may lack new users, databases and tables.
+    pub(crate) fn unexpired_catalog(&self) -> Option<(Arc<Catalog>, Timestamp)> {
+        let cached = self.is_confirmed_within(3).then(|| self.schema.cached.lock())?;
+        Some((cached.catalog.clone(), cached.checked))
+    }
+
+    /// Whether the cached catalog was current less than some quarters of a lease ago.
+    fn is_confirmed_within(&self, quarters: u64) -> bool {
+        let times = self.cluster.clock().zip(*self.schema.confirmed.lock());
+        let age = times.map(|(now, it)| now.saturating_sub(it));
+        age.is_some_and(|age| age < Duration::from_millis(LEASE_MS * quarters / 4))
     }
 
     /// Whether a catalog is still [recent](Store::recent_catalog).

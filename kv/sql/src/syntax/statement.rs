@@ -43,6 +43,7 @@ impl Parser<'_> {
         while self.eat(";") {}
         Ok(Parsed {
             id: PARSED.fetch_add(1, Ordering::Relaxed),
+            is_shared: false,
             statement,
             parameters: take(&mut self.parameters),
             has_tables: take(&mut self.has_tables),

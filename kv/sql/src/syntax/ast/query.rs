@@ -165,7 +165,7 @@ pub(crate) enum Locking {
 }
 
 /// The author of a `?`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum Origin {
     Client,
     /// A [template](crate::syntax::Template), in which it stands for a literal.
