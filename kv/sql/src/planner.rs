@@ -19,6 +19,7 @@ mod operand;
 mod order;
 mod overload;
 mod pattern;
+mod peek;
 mod quotient;
 mod renumbering;
 mod reuse;
@@ -70,6 +71,7 @@ use destination::Destination;
 use scope::{CteEntry, Scope};
 
 pub(crate) use conversion::Conversion;
+pub(crate) use peek::Peek;
 pub(crate) use reuse::{Dependencies, Guard};
 pub(crate) use scope::renamed;
 pub(crate) use system::{Subjects, SystemTable};

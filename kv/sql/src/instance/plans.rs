@@ -14,7 +14,7 @@ use crate::datum::{Collation, Value, Zone};
 use crate::mode::SqlMode;
 use crate::output::Heading;
 use crate::plan::{Slot, Statement};
-use crate::planner::{Conversion, Guard};
+use crate::planner::{Conversion, Guard, Peek};
 use crate::syntax::Parsed;
 
 /// Maximum number of nodes and slots of all shared plans.
@@ -61,6 +61,7 @@ pub(crate) struct Kept {
     pub(crate) settings: (u64, Collation, SqlMode, Zone, bool, Option<u64>),
     pub(crate) complete_since: Timestamp,
     pub(crate) guards: Vec<Guard>,
+    pub(crate) peeks: Vec<Peek>,
 }
 
 impl PlanId {
@@ -89,5 +90,10 @@ impl Kept {
         self.guards.len() == parameters.len()
             && self.guards.iter().zip(parameters).all(|(guard, value)| guard.admits(value))
             && self.planned.conversions.iter().all(|it| it.apply(parameters).is_some())
+            && (self.peeks.is_empty() || self.is_cheap_for(&self.planned.parameters(parameters)))
+    }
+
+    fn is_cheap_for(&self, parameters: &[Value]) -> bool {
+        self.peeks.iter().all(|it| it.admits(parameters))
     }
 }

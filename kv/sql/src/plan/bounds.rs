@@ -14,7 +14,7 @@ use crate::syntax::ast::Comparison;
 const SUBQUERY_ROWS: usize = 16;
 
 /// A condition on one column of a key.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) enum Bounds {
     Null,
     Compare(Comparison, Expr),

@@ -3,10 +3,11 @@
 //! Costs are about microseconds of all processes together.
 
 use std::cmp::Ordering;
+use std::sync::Arc;
 
-use super::{Environment, folding};
-use crate::catalog::{Distribution, Statistics, Table};
-use crate::datum::Value;
+use super::Environment;
+use super::peek::{Peek, share_within};
+use crate::catalog::{Column, Distribution, Statistics, Table};
 use crate::plan::{Bounds, Expr, Scan, TableRef, has_subquery};
 use crate::syntax::ast::Comparison;
 
@@ -55,7 +56,7 @@ const ROWS_MIN: u64 = 1000;
 pub(super) struct Estimator<'a> {
     environment: &'a Environment<'a>,
     table: &'a Table,
-    statistics: &'a Statistics,
+    statistics: &'a Arc<Statistics>,
 }
 
 impl<'a> Estimator<'a> {
@@ -154,22 +155,10 @@ impl<'a> Estimator<'a> {
         // Each sampled value is too frequent for the index, but one that the sample lacks is not.
         let may_be_rare = distribution.has_few_values()
             && self.table.indexes.iter().any(|it| it.columns.first() == Some(&at));
-        // A plan that does not look at the value of a parameter can be used again.
-        let ranges = (!is_point || may_be_rare || distribution.is_skewed()).then(|| {
-            bounds.ranges(&column.ty, &mut |it| self.value_of(it).map(|it| vec![it]).ok_or(())).ok()
-        });
-        let share = match ranges.flatten() {
-            Some(ranges) => {
-                let nulls =
-                    ranges.first().is_some_and(|it| it.start == [0]).then_some(distribution.nulls);
-                let others = ranges
-                    .iter()
-                    .skip(nulls.is_some().into())
-                    .map(|it| distribution.share_of(it, is_point));
-                others.chain(nulls).sum()
-            }
-            None => self.guess(distribution, bounds),
-        };
+        // A plan that does not look at the value of a parameter serves all values.
+        let looks = !is_point || may_be_rare || distribution.is_skewed();
+        let share = looks.then(|| self.peek(column, distribution, bounds)).flatten();
+        let share = share.unwrap_or_else(|| self.guess(distribution, bounds));
         share.clamp(0.1 / self.rows(), 1.0)
     }
 
@@ -193,16 +182,21 @@ impl<'a> Estimator<'a> {
         }
     }
 
-    fn value_of(&self, bounds: &Bounds) -> Option<Value> {
-        match bounds {
-            Bounds::Compare(_, Expr::Parameter(at, ty)) => {
-                Some(self.environment.fixed_parameter(*at)?.with_collation(ty.collation()))
-            }
-            Bounds::Compare(_, value) => {
-                value.as_constant().cloned().or_else(|| folding::lossy_value(value))
-            }
-            _ => None,
+    /// Returns the share of rows within bounds whose values are known, and records it if they include parameters.
+    fn peek(&self, column: &Column, distribution: &Distribution, bounds: &Bounds) -> Option<f64> {
+        let mut read = Vec::new();
+        let share = share_within(distribution, &column.ty, bounds, |at| {
+            read.push(at);
+            self.environment.parameter(at)
+        })?;
+        let peek = || {
+            let (statistics, column) = (self.statistics.clone(), (column.id, column.ty.clone()));
+            Peek { statistics, column, bounds: bounds.clone(), share }
+        };
+        if !read.is_empty() {
+            self.environment.dependencies.note_peek(read, share, peek);
         }
+        Some(share)
     }
 
     fn distribution_of(&self, expr: &Expr) -> Option<&Distribution> {

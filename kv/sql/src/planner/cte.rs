@@ -151,8 +151,8 @@ impl Reference {
 }
 
 impl Unplanned for Observed {
-    fn take(&mut self, condition: Expr) -> Option<Expr> {
-        let left = self.query.take(condition);
+    fn take(&mut self, environment: &Environment<'_>, condition: Expr) -> Option<Expr> {
+        let left = self.query.take(environment, condition);
         self.has_conditions |= left.is_none();
         left
     }
@@ -193,7 +193,7 @@ impl Unplanned for Observed {
 }
 
 impl Unplanned for Shared {
-    fn take(&mut self, condition: Expr) -> Option<Expr> {
+    fn take(&mut self, _: &Environment<'_>, condition: Expr) -> Option<Expr> {
         Some(condition)
     }
 

@@ -39,7 +39,7 @@ pub(super) enum Relation {
 /// A derived table whose access paths are yet to be chosen, so that conditions on its columns can still reach them.
 pub(super) trait Unplanned {
     /// Takes a condition on its columns and those of an outer row, or returns it if it must be checked on the result.
-    fn take(&mut self, condition: Expr) -> Option<Expr>;
+    fn take(&mut self, environment: &Environment<'_>, condition: Expr) -> Option<Expr>;
 
     /// Returns a copy that fills the same slots, if it can have a second plan.
     fn copy(&self, _: &Environment<'_>) -> Option<Box<dyn Unplanned>> {
@@ -89,7 +89,7 @@ pub(super) struct First<'a> {
 }
 
 impl Unplanned for Plan {
-    fn take(&mut self, condition: Expr) -> Option<Expr> {
+    fn take(&mut self, _: &Environment<'_>, condition: Expr) -> Option<Expr> {
         Some(condition)
     }
 
@@ -198,13 +198,13 @@ impl Join {
     }
 
     /// Passes a limit on to its only relation, if that is a set operation which takes all conditions.
-    pub(super) fn keep_first(&mut self, first: First<'_>) {
+    pub(super) fn keep_first(&mut self, environment: &Environment<'_>, first: First<'_>) {
         let [Relation::Derived { query, slots, .. }] = &mut self.relations[..] else { return };
         if !query.is_set_operation() {
             return;
         }
         let is_local = |condition: &Expr| condition.slots().iter().all(|it| slots.contains(it));
-        let offer = |it: Expr| if is_local(&it) { query.take(it) } else { Some(it) };
+        let offer = |it: Expr| if is_local(&it) { query.take(environment, it) } else { Some(it) };
         self.conditions =
             std::mem::take(&mut self.conditions).into_iter().filter_map(offer).collect();
         if self.conditions.is_empty() {

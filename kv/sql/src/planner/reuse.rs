@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use client::Timestamp;
 
-use super::{Conversion, Environment, Planner, operand};
+use super::{Conversion, Environment, Peek, Planner, operand};
 use crate::catalog::Column;
 use crate::datum::{Charset, Type, Value};
 use crate::error::Result;
@@ -41,6 +41,8 @@ pub(crate) struct Dependencies {
     complete_since: Cell<Timestamp>,
     /// The ids of the tables for which it has asked for statistics.
     estimated: RefCell<BTreeSet<u64>>,
+    /// The estimates that have looked at parameters, by the positions of those and the bits of the share.
+    peeks: RefCell<BTreeMap<(Vec<usize>, u64), Peek>>,
     /// The work for estimates and second plans of nested queries so far.
     spent: Cell<usize>,
 }
@@ -79,6 +81,16 @@ impl Dependencies {
         self.estimated.borrow_mut().insert(table);
     }
 
+    /// Records an estimate from the parameters at some positions, unless it is known. The planner repeats many.
+    pub(super) fn note_peek(
+        &self,
+        parameters: Vec<usize>,
+        share: f64,
+        peek: impl FnOnce() -> Peek,
+    ) {
+        self.peeks.borrow_mut().entry((parameters, share.to_bits())).or_insert_with(peek);
+    }
+
     /// Accounts for another look at a nested query with some expressions. Returns `false` if there were too many, since their
     /// number could multiply with each level.
     pub(super) fn afford<'e>(&self, exprs: impl IntoIterator<Item = &'e Expr>) -> bool {
@@ -98,6 +110,10 @@ impl Dependencies {
 
     pub(crate) fn take_estimated(&self) -> BTreeSet<u64> {
         self.estimated.take()
+    }
+
+    pub(crate) fn take_peeks(&self) -> Vec<Peek> {
+        self.peeks.take().into_values().collect()
     }
 
     pub(crate) fn conversions(&self) -> Vec<Conversion> {
@@ -132,15 +148,24 @@ impl Guard {
 }
 
 impl Environment<'_> {
-    /// Returns the value behind a reference, for which the plan is then made.
+    /// Returns the present value behind a reference.
+    pub(super) fn parameter(&self, at: usize) -> Option<Value> {
+        match at.checked_sub(self.parameters.len()) {
+            None => Some(self.parameters[at].clone()),
+            Some(further) => {
+                self.dependencies.conversions.borrow().get(further)?.apply(self.parameters)
+            }
+        }
+    }
+
+    /// The same for a value for which the plan is then made.
     pub(super) fn fixed_parameter(&self, at: usize) -> Option<Value> {
-        let Some(further) = at.checked_sub(self.parameters.len()) else {
-            self.dependencies.note_value(at);
-            return Some(self.parameters[at].clone());
+        let source = match at.checked_sub(self.parameters.len()) {
+            None => at,
+            Some(further) => self.dependencies.conversions.borrow().get(further)?.source,
         };
-        let conversion = self.dependencies.conversions.borrow().get(further)?.clone();
-        self.dependencies.note_value(conversion.source);
-        conversion.apply(self.parameters)
+        self.dependencies.note_value(source);
+        self.parameter(at)
     }
 }
 

@@ -42,7 +42,7 @@ pub(super) fn probes(
         false => usize::MAX,
     };
     let exists = |mut rows: Box<dyn Unplanned>, conditions: Vec<Expr>, read: &[Slot]| {
-        let are_taken = conditions.into_iter().all(|it| rows.take(it).is_none());
+        let are_taken = conditions.into_iter().all(|it| rows.take(environment, it).is_none());
         let (plan, _) = are_taken.then(|| rows.plan_for(environment, Wanted::ANY_ONE))?;
         let is_cheap = read.is_empty() || plan.begins_with_lookups();
         let (query, outer) = (Query { plan, fields: Vec::new() }, [&subquery.outer, read].concat());

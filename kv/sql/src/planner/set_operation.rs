@@ -57,13 +57,14 @@ impl Planner<'_> {
 }
 
 impl Unplanned for SetOperation {
-    fn take(&mut self, condition: Expr) -> Option<Expr> {
+    fn take(&mut self, environment: &Environment<'_>, condition: Expr) -> Option<Expr> {
         let compares_rows = !self.is_all || self.operator != SetOperator::Union;
         if compares_rows && !treats_equal_values_alike(&condition) {
             return Some(condition);
         }
         let taken = self.sides.each_mut().map(|(own, side)| {
-            translated(&condition, &self.fields, own).is_some_and(|it| side.take(it).is_none())
+            translated(&condition, &self.fields, own)
+                .is_some_and(|it| side.take(environment, it).is_none())
         });
         (taken != [true; 2]).then_some(condition)
     }

@@ -143,6 +143,7 @@ impl Session {
                 settings,
                 complete_since,
                 guards,
+                peeks: dependencies.take_peeks(),
             };
             self.keep_plan(
                 id,

@@ -1,9 +1,9 @@
 //! A plan is used again exactly when a new one would give the same result.
 
 use rand::prelude::*;
-use sql::{Parsed, Rows, Script, Session, Value};
+use sql::{Options, Parsed, Rows, Script, Session, Value};
 
-use crate::cluster::{Stores, execute, run};
+use crate::cluster::{Stores, connect, execute, run};
 use crate::plans::{COLUMNS, DEFINITION, KEYS, pick};
 
 fn parse(text: &str) -> Parsed {
@@ -23,6 +23,14 @@ fn rows(session: &mut Session, parsed: &Parsed, parameters: &[Value]) -> String 
 fn plans(session: &mut Session) -> u64 {
     // The statement itself is planned too.
     run(session, "SHOW STATUS LIKE 'Tinysql_plans'").rsplit(' ').next().unwrap().parse().unwrap()
+}
+
+/// Returns the number of plans that the server of a session makes during some work.
+fn plans_for(session: &mut Session, work: impl FnOnce(&mut Session)) -> u64 {
+    let before = plans(session);
+    work(session);
+    let (after, later) = (plans(session), plans(session));
+    after - before - (later - after)
 }
 
 #[test]
@@ -186,9 +194,15 @@ fn a_template_gives_the_result_of_its_literals() {
     }
     let texts = ["'0'", "'1'", "'01'", "'1x'", "'2024-02-30'", "'2024-02-29 01:00:00+01:00'"];
     for (column, stored, others) in COLUMNS {
-        for shape in
-            ["$ > ?", "$ BETWEEN ? AND ?", "$ IN (?, ?)", "NOT $ IN (?, ?) OR id IN (1, ?)"]
-        {
+        for shape in [
+            "$ > ?",
+            "$ BETWEEN ? AND ?",
+            "$ IN (?, ?)",
+            "NOT $ IN (?, ?) OR id IN (1, ?)",
+            "id IN (SELECT id + 1 FROM t WHERE $ <= ?) AND $ <> ?",
+            "EXISTS (SELECT 1 FROM t u WHERE u.$ = t.$ AND u.$ IN (?, ?) AND u.id > t.id)",
+            "$ = (SELECT MAX($) FROM (SELECT $ FROM t WHERE $ < ?) d WHERE $ >= ?)",
+        ] {
             for _ in 0..30 {
                 let mut query = format!("SELECT id FROM t WHERE {shape} ORDER BY id");
                 while query.contains('?') {
@@ -227,4 +241,85 @@ fn a_kept_plan_follows_the_schema_the_session_and_the_privileges() {
     assert_eq!(run(&mut session, query), "(no rows)");
     execute(&mut other, "REVOKE SELECT ON d.t FROM u").unwrap();
     assert!(run(&mut session, query).starts_with("error 1142"));
+}
+
+#[test]
+fn subqueries_long_texts_and_traced_statements_are_planned_once() {
+    let mut session = Stores::new(100).connect();
+    let setup =
+        "CREATE TABLE t (id INT PRIMARY KEY, k INT); INSERT INTO t VALUES (1, 1), (2, 2), (3, 3)";
+    execute(&mut session, setup).unwrap();
+    let long = format!("SELECT id {} FROM t WHERE id = $", " ".repeat(5000));
+    for shape in [
+        "SELECT id FROM t WHERE id IN (SELECT k FROM t WHERE id = $)",
+        "SELECT COUNT(*) FROM (SELECT 1 FROM t WHERE k <= $) d",
+        "WITH c AS (SELECT id FROM t WHERE k = $) SELECT id FROM c",
+        "/* trace=$ */ SELECT id FROM t WHERE id = $ /* span=$ */",
+        &long,
+    ] {
+        let queries = |session: &mut Session| {
+            for id in ["1", "2", "3"] {
+                assert_eq!(run(session, &shape.replace('$', id)), id, "{shape}");
+            }
+        };
+        assert_eq!(plans_for(&mut session, queries), 1, "{shape}");
+    }
+}
+
+#[test]
+fn a_plan_serves_all_values_that_select_a_similar_number_of_rows() {
+    let mut session = Stores::new(1000).connect();
+    let setup = "CREATE TABLE t (id INT PRIMARY KEY, a INT, b INT, KEY (a), KEY (b)); \
+        INSERT INTO t WITH RECURSIVE n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 1000) \
+        SELECT i, i, i FROM n; ANALYZE TABLE t";
+    execute(&mut session, setup).unwrap();
+    let mut plans = |limits: &[(u32, u32)]| {
+        plans_for(&mut session, |session| {
+            for (a, b) in limits {
+                let query = format!("SELECT COUNT(*) FROM t WHERE a <= {a} AND b <= {b}");
+                assert_eq!(run(session, &query), a.min(b).to_string());
+            }
+        })
+    };
+    assert_eq!(plans(&[(40, 900), (30, 1000), (60, 700)]), 1);
+    assert_eq!(plans(&[(900, 40), (800, 50)]), 1, "the other index is better now");
+}
+
+#[test]
+fn sessions_share_a_plan_only_if_it_means_the_same_to_them() {
+    let server = Stores::new(100).server(Options::default(), |_| true);
+    let mut first = connect(&server);
+    let setup = "CREATE TABLE t (id INT PRIMARY KEY, seen TIMESTAMP); CREATE USER u; CREATE DATABASE d; \
+        GRANT INSERT ON test.t TO u; INSERT INTO t VALUES (1, '2024-01-01 12:00:00'); CREATE TABLE d.t LIKE t";
+    execute(&mut first, setup).unwrap();
+    let (query, noon) = ("SELECT seen FROM t WHERE id = 1", "2024-01-01 12:00:00");
+    assert_eq!(run(&mut first, query), noon);
+    assert_eq!(plans_for(&mut connect(&server), |it| assert_eq!(run(it, query), noon)), 0);
+    for (change, expected) in [
+        ("USE d", "(no rows)"),
+        ("SET time_zone = '+02:00'", "2024-01-01 14:00:00"),
+        (
+            "CREATE TEMPORARY TABLE t (id INT PRIMARY KEY, seen INT DEFAULT 7); INSERT INTO t (id) VALUES (1)",
+            "7",
+        ),
+    ] {
+        let mut other = connect(&server);
+        execute(&mut other, change).unwrap();
+        assert_eq!(run(&mut other, query), expected);
+        assert_eq!(run(&mut connect(&server), query), noon, "after {change}");
+    }
+    first.log_in("u", &[], &[]).unwrap();
+    execute(&mut first, "USE test").unwrap();
+    assert!(run(&mut first, query).starts_with("error 1142"));
+}
+
+#[test]
+fn a_plan_that_leaves_out_a_side_of_a_union_serves_only_its_label() {
+    let mut session = Stores::new(100).connect();
+    execute(&mut session, "CREATE TABLE t (id INT PRIMARY KEY); INSERT INTO t VALUES (1)").unwrap();
+    let sides = "SELECT 'a' kind, id FROM t UNION ALL SELECT 'b', id + 1 FROM t";
+    for (kind, expected) in [("a", "1"), ("B", "2"), ("c", "(no rows)"), ("a", "1")] {
+        let query = format!("SELECT id FROM ({sides}) d WHERE kind = '{kind}'");
+        assert_eq!(run(&mut session, &query), expected);
+    }
 }

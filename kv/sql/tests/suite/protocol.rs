@@ -3,12 +3,13 @@
 use std::io::{self, Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::time::Duration;
 
 use sha1::{Digest, Sha1};
 use sql::{Instance, Options, Server, Session, Transport};
 
-use crate::cluster::{RUNTIME, Stores, connect, execute, run};
+use crate::cluster::{Event, RUNTIME, Stores, connect, execute, run};
 
 const OK: &[u8] = &[0, 0, 0, 2, 0, 0, 0];
 
@@ -290,6 +291,52 @@ fn a_prepared_statement_stays_in_its_database() {
 }
 
 #[test]
+fn a_visit_that_repeats_an_earlier_one_takes_no_plan_and_only_the_request_for_its_row() {
+    let sent = Arc::new(AtomicUsize::new(0));
+    let count = sent.clone();
+    let server = Stores::new(3).server(Options::default(), move |_| {
+        count.fetch_add(1, Relaxed);
+        true
+    });
+    let mut session = connect(&server);
+    execute(&mut session, "CREATE TABLE t (id INT PRIMARY KEY); INSERT INTO t VALUES (7)").unwrap();
+    let visit = conversation(&[
+        b"\x16SELECT id FROM t WHERE id = ?",
+        b"\x17\x01\0\0\0\0\x01\0\0\0\0\x01\x01\0\x07",
+    ]);
+    let (first, plans) = (answers(&server, &visit), |session: &mut Session| {
+        run(session, "SHOW STATUS LIKE 'Tinysql_plans'")
+    });
+    assert_eq!(first[first.len() - 2], b"\0\0\x07\0\0\0");
+    let number = |line: String| line.rsplit(' ').next().unwrap().parse::<u64>().unwrap();
+    let (earlier, before) = (number(plans(&mut session)), number(plans(&mut session)));
+    sent.store(0, Relaxed);
+    assert_eq!(answers(&server, &visit), first);
+    assert_eq!(sent.load(Relaxed), 1);
+    assert_eq!(number(plans(&mut session)) - before, before - earlier);
+}
+
+#[test]
+fn a_login_follows_the_accounts_that_another_server_has_just_changed() {
+    let stores = Stores::new(3);
+    let server = stores.server(Options::default(), |event| matches!(event, Event::Send(_)));
+    let (mut admin, mut busy) = (stores.connect(), connect(&server));
+    execute(&mut admin, "CREATE TABLE t (id INT PRIMARY KEY)").unwrap();
+    for (change, is_admitted) in [
+        ("CREATE USER u", true),
+        ("ALTER USER u IDENTIFIED BY 'secret'", false),
+        ("ALTER USER u IDENTIFIED BY ''", true),
+        ("DROP USER u", false),
+    ] {
+        // This keeps the server's catalog recent.
+        execute(&mut busy, "SELECT id FROM t WHERE id = 1").unwrap();
+        execute(&mut admin, change).unwrap();
+        let login = Session::open(&server, None).unwrap().log_in("u", &[], &[]);
+        assert_eq!(login.is_ok(), is_admitted, "{change}");
+    }
+}
+
+#[test]
 fn a_blob_parameter_is_binary() {
     for (ty, length) in [(0xfc, 2), (0xfd, 1)] {
         let execute =
@@ -301,9 +348,11 @@ fn a_blob_parameter_is_binary() {
 
 #[test]
 fn a_column_names_the_character_set_of_its_text() {
-    for (names, id) in [("latin1", 8), ("utf8mb4", 45)] {
-        let set = format!("\x03SET NAMES {names}");
-        let answers = answers(&server(), &conversation(&[set.as_bytes(), b"\x03SELECT 'a'"]));
+    // All of them share one plan.
+    let server = server();
+    for (charset, id) in [("latin1", 8), ("utf8mb4", 45), ("latin1", 8)] {
+        let set = format!("\x03SET character_set_results = {charset}");
+        let answers = answers(&server, &conversation(&[set.as_bytes(), b"\x03SELECT 'a'"]));
         assert_eq!(answers[3][answers[3].len() - 12], id);
     }
 }

@@ -414,5 +414,7 @@ fn a_committed_change_that_cannot_wait_for_other_servers_is_undetermined() {
     }));
     let error = execute(&mut session, "TRUNCATE t").map(drop).unwrap_err();
     assert_eq!(error.kind, Kind::Undetermined, "{error}");
-    assert_eq!(run(&mut other, "USE test; SELECT COUNT(*) FROM t"), "0");
+    // The other server's lease ends.
+    stores.advance(200);
+    assert_eq!(run(&mut other, "SELECT COUNT(*) FROM t"), "0");
 }

@@ -129,7 +129,9 @@ fn derived(
 ) -> (Plan, bool) {
     let all = std::mem::take(&mut conditions.all).into_iter();
     conditions.all = all
-        .filter_map(|it| if conditions.is_local(&it) { query.take(it) } else { Some(it) })
+        .filter_map(
+            |it| if conditions.is_local(&it) { query.take(environment, it) } else { Some(it) },
+        )
         .collect();
     if !is_repeated {
         // A limit says little about the rows that a filter takes.
@@ -160,7 +162,8 @@ fn keyed(
     // A serializable transaction never changes to a hash table.
     let mut query =
         (!environment.is_serializable && !keys.is_empty()).then(|| whole.copy(environment))??;
-    if keys.into_iter().filter(|it| query.take(Expr::clone(it)).is_none()).count() == 0 {
+    if keys.into_iter().filter(|it| query.take(environment, Expr::clone(it)).is_none()).count() == 0
+    {
         return None;
     }
     let (cost, plan) = (whole.estimate(environment)?.cost, query.plan(environment));

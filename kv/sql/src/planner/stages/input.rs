@@ -210,7 +210,7 @@ pub(in crate::planner) fn sorted_input(
     let (limit, offset) = (slice.end(), if is_certain { slice.offset } else { 0 });
     let count = limit.filter(|_| is_certain);
     if let Some(count) = count {
-        join.keep_first(First { order, count, is_distinct: false });
+        join.keep_first(environment, First { order, count, is_distinct: false });
     }
     let is_any_one = order.is_empty() && count == Some(1);
     let ties = count

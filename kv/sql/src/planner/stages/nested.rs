@@ -20,9 +20,17 @@ impl Stages {
     }
 
     /// Returns whether its rows pass a condition, if that reads only constant columns, such as the label of a side of `UNION`.
-    fn constant_truth(&self, condition: &Expr) -> Option<bool> {
-        let inlined = self.with_constants(condition)?;
-        folding::value(&inlined).map(|it| it.truth() == Some(true))
+    /// The plan is then made for the values of the condition's parameters.
+    fn constant_truth(&self, environment: &Environment<'_>, condition: &Expr) -> Option<bool> {
+        let inlined = condition.rewrite(&mut |leaf| match leaf {
+            Expr::Parameter(..) => Some(leaf.clone()),
+            _ => self.with_constants(leaf),
+        })?;
+        let fixed = inlined.rewrite(&mut |leaf| {
+            let Expr::Parameter(at, ty) = leaf else { return None };
+            Some(Expr::Constant(environment.fixed_parameter(*at)?.with_collation(ty.collation())))
+        })?;
+        folding::value(&fixed).map(|it| it.truth() == Some(true))
     }
 
     /// Returns an expression with the values of its columns, if all of those are constants.
@@ -49,7 +57,7 @@ impl Stages {
 }
 
 impl Unplanned for Stages {
-    fn take(&mut self, condition: Expr) -> Option<Expr> {
+    fn take(&mut self, environment: &Environment<'_>, condition: Expr) -> Option<Expr> {
         // Any other slots are those of an outer row.
         let mut slots = condition.slots();
         slots.retain(|slot| self.outputs.iter().any(|it| it.slot == *slot));
@@ -60,7 +68,7 @@ impl Unplanned for Stages {
         {
             return Some(condition);
         }
-        match self.constant_truth(&condition) {
+        match self.constant_truth(environment, &condition) {
             Some(true) => {}
             // Without `GROUP BY`, aggregates have a row even if the join has none.
             Some(false) if !self.is_grouped || !self.group.is_empty() => {
