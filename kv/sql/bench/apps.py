@@ -9,13 +9,12 @@ import pathlib
 import random
 import re
 import statistics
-import subprocess
 import time
 from collections.abc import Iterator, Sequence
 
 import pymysql
 from cluster import Cluster, query
-from cost import System, start_mariadb
+from cost import System, start_systems
 from samples import record
 
 ROWS, THREADS = int(os.environ.get("ROWS", "50000")), os.environ.get("THREADS", "16")
@@ -96,13 +95,9 @@ def timed(system: System, statement: str) -> tuple[float, list[str]]:
 
 
 def rate(system: System, pattern: str) -> float:
-    login = ["--mysql-host=127.0.0.1", f"--mysql-port={system.port}", "--mysql-user=root", "--mysql-db=test"]
     program = str(pathlib.Path(__file__).with_suffix(".lua"))
-    command = ["sysbench", program, f"--pattern={pattern}", *login, f"--threads={THREADS}", f"--time={TIME}", "run"]
-    done = subprocess.run(command, capture_output=True, text=True, check=False)
-    if done.returncode:
-        raise SystemExit(done.stdout + done.stderr)
-    return float(re.findall(r"transactions: +\d+ +\(([\d.]+)", done.stdout)[0])
+    report = system.run(program, f"--pattern={pattern}", f"--threads={THREADS}", f"--time={TIME}", "run")
+    return float(re.findall(r"transactions: +\d+ +\(([\d.]+)", report)[0])
 
 
 def purge(system: System) -> float:
@@ -134,9 +129,7 @@ def report(question: str, title: str, unit: str, ours: float, theirs: float) -> 
 
 def main() -> None:
     with Cluster() as cluster:
-        [server] = cluster.start(stores=3, servers=1)
-        cluster.wait_for_copies()
-        systems = [System(server.ports["mysql"], []), start_mariadb(cluster, cluster.folder / "mariadb")]
+        systems = start_systems(cluster)
         for statement in script():
             for system in systems:
                 system.execute(statement)

@@ -61,8 +61,12 @@ class System:
         return 1
 
     def sysbench(self, workload: str, rows: int, *arguments: str) -> str:
+        return self.run(f"oltp_{workload}", f"--table-size={rows}", "--rand-type=uniform", *arguments)
+
+    def run(self, program: str, *arguments: str) -> str:
+        """Runs a program of sysbench, and returns its report."""
         login = ["--mysql-host=127.0.0.1", f"--mysql-port={self.port}", "--mysql-user=root", "--mysql-db=test"]
-        command = ["sysbench", f"oltp_{workload}", *login, f"--table-size={rows}", "--rand-type=uniform", *arguments]
+        command = ["sysbench", program, *login, *arguments]
         done = subprocess.run(command, capture_output=True, text=True, check=False)
         if done.returncode:
             raise SystemExit(done.stdout + done.stderr)
@@ -100,6 +104,14 @@ def start_mariadb(stack: contextlib.ExitStack, folder: pathlib.Path, pool: str =
     raise SystemExit("MariaDB did not start")
 
 
+def start_systems(cluster: Cluster) -> list[System]:
+    """Starts a SQL server on three stores, and MariaDB."""
+    [server] = cluster.start(stores=3, servers=1)
+    cluster.wait_for_copies()
+    roles = [[it.child.pid for it in role] for role in [[server], cluster.stores, [cluster.scheduler]]]
+    return [System(server.ports["mysql"], roles), start_mariadb(cluster, cluster.folder / "mariadb")]
+
+
 def compare(title: str, systems: list[System], work: Callable[[System], int], runs: int, unit: float) -> None:
     """Prints the medians of alternating runs."""
     rows = [[it for system in systems for it in system.spent(partial(work, system))] for _ in range(runs)]
@@ -117,10 +129,7 @@ def heading(unit: str) -> None:
 
 def main() -> None:
     with Cluster() as cluster:
-        [server] = cluster.start(stores=3, servers=1)
-        cluster.wait_for_copies()
-        roles = [[it.child.pid for it in role] for role in [[server], cluster.stores, [cluster.scheduler]]]
-        systems = [System(server.ports["mysql"], roles), start_mariadb(cluster, cluster.folder / "mariadb")]
+        systems = start_systems(cluster)
         if WORKLOADS:
             for system in systems:
                 system.fill(ROWS)

@@ -117,6 +117,11 @@ pub const ALL: &[Suite] = &[
         "Queries of ORMs and hot rows beside MariaDB",
         &[("RUNS", "1"), ("TIME", "1"), ("ROWS", "10000")],
     ),
+    suite(
+        "sql-orm",
+        "CPU for the statements of ORMs beside MariaDB",
+        &[("RUNS", "1"), ("TIME", "2")],
+    ),
     suite("sql-index", "Building an index under writes", &[("ROWS", "100000")]),
     suite("sql-large", "Large transactions and cancelled statements", &[("ROWS", "100000")]),
 ];
