@@ -220,10 +220,13 @@ impl Variables {
                 .map(|it| ("character_set_connection", it.charset().name().into())),
             _ => None,
         };
-        self.values.0.extend(
-            linked.into_iter().chain([(name, value)]).map(|(name, it)| (name.to_owned(), it)),
-        );
-        if !name.starts_with('@') {
+        let mut has_changed = false;
+        for (name, value) in linked.into_iter().chain([(name, value)]) {
+            has_changed |= self.values.get(name).as_ref() != Some(&value);
+            self.values.0.insert(name.to_owned(), value);
+        }
+        // Each new connection sets several variables to the values that they have.
+        if has_changed && !name.starts_with('@') {
             self.settings = Settings::of(&self.values);
         }
         Ok(())
