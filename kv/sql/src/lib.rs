@@ -7,7 +7,8 @@
 //!  server     sockets, event loops, status pages, stopping
 //!  mysql      the protocol: packets, logins, prepared statements, rows as text or binary
 //!  session    variables, the open transaction, SHOW, information_schema
-//!  instance   what sessions share: process list, metrics
+//!  instance   what sessions share: parsed statements, plans, process list, metrics
+//!  output     the way of rows to a client
 //!  ddl        changes of the catalog, while other servers go on
 //!  executor   runs a plan
 //!  store      transactions made of statements, on kv/client; the schema lease
