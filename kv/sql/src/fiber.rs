@@ -81,6 +81,7 @@ impl<T> Fiber<T> {
         Ok(Fiber::on(Stack(DefaultStack::new(stack_bytes)?), body))
     }
 
+    /// Creates a fiber on the stack of one that has ended.
     pub(crate) fn on(stack: Stack, body: impl FnOnce() -> T + 'static) -> Fiber<T> {
         // A coroutine takes only a small closure.
         let body = Box::new(body);
@@ -98,6 +99,8 @@ impl<T> Fiber<T> {
         Fiber(Coroutine::with_stack(stack.0, run))
     }
 
+    /// Returns its stack for another fiber.
+    ///
     /// # Panics
     /// The fiber has not ended.
     pub(crate) fn into_stack(self) -> Stack {

@@ -60,8 +60,8 @@ impl Client {
         Client { session, capabilities: 0, statements: Statements::default(), next: None }
     }
 
-    /// The same as [`serve`], but it asks `pauses` whenever a command has arrived. Returns the client if that has said so. It
-    /// must be served over the same transport again.
+    /// The same as [`serve`], but it pauses before a command if `pauses` returns true. It then returns the client, which must
+    /// be served over the same transport again.
     pub(crate) fn serve(
         self,
         transport: &mut dyn Transport,
@@ -70,7 +70,10 @@ impl Client {
         let Client { session, capabilities, statements, next } = self;
         let mut connection =
             Connection { packets: Packets::new(transport), session, capabilities, statements };
-        let next = connection.run(next, pauses).inspect_err(|it| connection.close(it)).ok()??;
+        let next = connection.run(next, pauses).unwrap_or_else(|error| {
+            connection.close(&error);
+            None
+        })?;
         let Connection { session, capabilities, statements, .. } = connection;
         Some(Client { session, capabilities, statements, next: Some(next) })
     }

@@ -22,7 +22,8 @@ use crate::instance::Instance;
 use crate::mysql::{self, Client};
 use crate::session::Session;
 
-/// The threads end together, once this is dropped and no session is left: one that has moved may still have tasks on its old loop.
+/// The threads of a server. They end together, once this is dropped and no session is left: a session that has moved may still
+/// have tasks on its old loop.
 pub(super) struct Workers {
     instance: Arc<Instance>,
     balance: Arc<Balance>,

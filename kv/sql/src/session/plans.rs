@@ -145,11 +145,8 @@ impl Session {
                 guards,
                 peeks: dependencies.take_peeks(),
             };
-            self.keep_plan(
-                id,
-                kept,
-                Some(size).filter(|_| !is_large && !dependencies.is_transient()),
-            );
+            let is_lasting = !is_large && !dependencies.is_transient();
+            self.keep_plan(id, kept, is_lasting.then_some(size));
         }
         Ok(planned)
     }
