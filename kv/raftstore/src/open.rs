@@ -8,6 +8,7 @@
 //! - A peer is a tombstone and its data is still there: the data is removed.
 //! - A peer has applied its own removal and is no tombstone yet: it becomes one.
 //! - A region was bootstrapped and is missing in the engine: it is created there.
+//! - The log has only some of the first regions: [`Store::found`] adds the others.
 //! - A region was merged into another one and has a log: it becomes a tombstone.
 //! - A region was split, and the new ones are missing in the log: they begin there, or are removed if they
 //!   have no peer on this store.
@@ -35,6 +36,9 @@ use crate::peer::Peer;
 use crate::storage::{PeerStorage, Start};
 use crate::store::Store;
 use crate::task::Task;
+
+/// The state of a first region until its first election.
+const FOUNDED: HardState = HardState { term: FIRST.term, vote: None, commit: FIRST.index };
 
 impl<M: StateMachine> Store<M> {
     /// Opens a store from its wal and its engine, on which the applier must be open. `write` writes a
@@ -75,6 +79,27 @@ impl<M: StateMachine> Store<M> {
         !self.is_new() && self.tombstones.is_empty() && self.peers.values().all(is_first)
     }
 
+    /// [Bootstraps](Store::bootstrap) this store's first regions, unless it has been in use, or was founded with others. Call it
+    /// right after [`Store::open`]. Many regions take several batches of the wal, so a crash can leave just some of them.
+    ///
+    /// # Errors
+    /// As [`Store::bootstrap`].
+    pub fn found(&mut self, first: Vec<Region>) -> Result<()> {
+        let (present, missing): (Vec<_>, Vec<_>) =
+            first.into_iter().partition(|it| self.peers.contains_key(&it.id));
+        // The wal takes the last of the regions before any vote or entry. So a store without those has promised nothing.
+        let is_unused = |region: &Region| {
+            let logged = self.reader.get(format::group(region.id), format::HARD_STATE_KEY);
+            self.region(region.id) == Some(region)
+                && logged.and_then(|it| format::decode_hard_state(&it)) == Some(FOUNDED)
+        };
+        let has_others = present.len() < self.peers.ids().len() || !self.tombstones.is_empty();
+        if has_others || !present.iter().all(is_unused) {
+            return Ok(());
+        }
+        missing.into_iter().try_for_each(|region| self.bootstrap(region))
+    }
+
     /// Creates the peer of a new region on this store, as all stores in [`Region::peers`] must. Only for
     /// the first regions of a cluster whose stores are all new: a store that lost its disk would break
     /// its promises. After a crash, [`Store::open`] finishes this only for the first version of an epoch.
@@ -94,8 +119,7 @@ impl<M: StateMachine> Store<M> {
         if self.overlaps(&region) {
             return refuse("another region on this store has some of its keys");
         }
-        let hard_state = HardState { term: FIRST.term, vote: None, commit: FIRST.index };
-        self.begin(region.clone(), me, hard_state)?;
+        self.begin(region.clone(), me, FOUNDED)?;
         // The engine follows once the log is durable: a store with a region in the engine and none in
         // the log does not start.
         let task = create_task(region);

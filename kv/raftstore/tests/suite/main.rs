@@ -2,6 +2,7 @@
 
 #![expect(clippy::unwrap_used, reason = "a failed step is a failed test")]
 
+mod founding;
 mod intake;
 mod merges;
 mod new_regions;

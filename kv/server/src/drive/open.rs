@@ -150,10 +150,9 @@ pub(crate) fn open(
         store.set_sharding(groups);
         applier.set_sharding(commands);
     }
-    if store.is_new() {
-        for region in (beginning.first)()? {
-            store.bootstrap(region)?;
-        }
+    // A scheduler founds a single region, and is asked for it only once.
+    if store.is_new() || !config.is_scheduled() {
+        store.found((beginning.first)()?)?;
     }
     let layout = if config.is_scheduled() { 0 } else { layout_of(&store) };
     let members = config.cluster.0.iter().map(|(id, it)| (StoreId(*id), it.clone())).collect();

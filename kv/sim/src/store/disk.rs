@@ -79,12 +79,11 @@ impl Disk {
             store.limit_wakes(1);
         }
         // A replacement store in an existing cluster waits to be added.
-        if store.is_new() && !setup.is_replaced {
+        if !setup.is_replaced {
             let here =
                 |region: &proto::peer::Region| region.peer_on(StoreId(setup.store)).is_some();
-            for region in regions::first(setup.stores, features).into_iter().filter(here) {
-                store.bootstrap(region)?;
-            }
+            store
+                .found(regions::first(setup.stores, features).into_iter().filter(here).collect())?;
         }
         let others = (1..=setup.stores).filter(|other| *other != setup.store);
         let options = ClusterOptions {
