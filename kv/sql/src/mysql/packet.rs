@@ -16,9 +16,6 @@ const PAYLOAD_BYTES_MAX: usize = 0xff_ffff;
 /// Output is sent when it has reached this size, so a slow client slows its query down.
 const FLUSH_BYTES: usize = 32 << 10;
 
-/// Maximum memory that is taken for a packet before its bytes arrive.
-const RESERVED_BYTES_MAX: usize = 8 << 10;
-
 /// The stream of a connection. Reads are small, so it should buffer them.
 pub trait Transport: Read + Write {
     /// Limits the time until all of the next request has arrived, and the time of each write.
@@ -50,7 +47,7 @@ impl Packets<'_> {
         Packets { transport, sequence: 0, output: Vec::new() }
     }
 
-    /// Sends the pending output, and reads a payload. Beyond its first bytes, memory grows only as they arrive.
+    /// Sends the pending output, and reads a payload. Memory grows only as bytes arrive.
     pub(super) fn receive(&mut self, limit: usize) -> Result<Vec<u8>> {
         self.flush()?;
         let mut payload = Vec::new();
@@ -62,7 +59,6 @@ impl Packets<'_> {
             if payload.len() + length > limit {
                 bail!(PacketTooLarge, "Got a packet bigger than {limit} bytes");
             }
-            payload.reserve(length.min(RESERVED_BYTES_MAX));
             if (&mut *self.transport).take(length as u64).read_to_end(&mut payload)? < length {
                 return Err(io::Error::from(io::ErrorKind::UnexpectedEof).into());
             }

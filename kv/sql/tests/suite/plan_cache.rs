@@ -26,7 +26,7 @@ fn plans(session: &mut Session) -> u64 {
 }
 
 /// Returns the number of plans that the server of a session makes during some work.
-fn plans_for(session: &mut Session, work: impl FnOnce(&mut Session)) -> u64 {
+pub(crate) fn plans_for(session: &mut Session, work: impl FnOnce(&mut Session)) -> u64 {
     let before = plans(session);
     work(session);
     let (after, later) = (plans(session), plans(session));

@@ -10,6 +10,7 @@ use sha1::{Digest, Sha1};
 use sql::{Instance, Options, Server, Session, Transport};
 
 use crate::cluster::{Event, RUNTIME, Stores, connect, execute, run};
+use crate::plan_cache::plans_for;
 
 const OK: &[u8] = &[0, 0, 0, 2, 0, 0, 0];
 
@@ -304,16 +305,14 @@ fn a_visit_that_repeats_an_earlier_one_takes_no_plan_and_only_the_request_for_it
         b"\x16SELECT id FROM t WHERE id = ?",
         b"\x17\x01\0\0\0\0\x01\0\0\0\0\x01\x01\0\x07",
     ]);
-    let (first, plans) = (answers(&server, &visit), |session: &mut Session| {
-        run(session, "SHOW STATUS LIKE 'Tinysql_plans'")
-    });
+    let first = answers(&server, &visit);
     assert_eq!(first[first.len() - 2], b"\0\0\x07\0\0\0");
-    let number = |line: String| line.rsplit(' ').next().unwrap().parse::<u64>().unwrap();
-    let (earlier, before) = (number(plans(&mut session)), number(plans(&mut session)));
-    sent.store(0, Relaxed);
-    assert_eq!(answers(&server, &visit), first);
-    assert_eq!(sent.load(Relaxed), 1);
-    assert_eq!(number(plans(&mut session)) - before, before - earlier);
+    let plans = plans_for(&mut session, |_| {
+        sent.store(0, Relaxed);
+        assert_eq!(answers(&server, &visit), first);
+        assert_eq!(sent.load(Relaxed), 1);
+    });
+    assert_eq!(plans, 0);
 }
 
 #[test]
