@@ -1,4 +1,4 @@
-//! The way of rows from a statement to its client: [`Output`].
+//! Delivers the rows of a statement to its client: [`Output`].
 //!
 //! A [`Sink`] takes the public forms of values, which cost an allocation for each decimal, and a copy of all columns. The server's
 //! own connections need neither.
@@ -32,7 +32,7 @@ pub(crate) trait Output {
 pub(crate) struct Heading {
     pub(crate) columns: Vec<ResultColumn>,
     pub(crate) types: Vec<Type>,
-    /// The description of each column as it is sent to a client in UTF-8, once that has happened.
+    /// The encoded column definitions for UTF-8 clients. The first execution fills them in.
     pub(crate) encoded: OnceLock<Vec<Vec<u8>>>,
 }
 

@@ -188,8 +188,8 @@ impl Session {
         Ok(user.id)
     }
 
-    /// Runs a check on the cached catalog if that is recent, and otherwise or after a failure on the current one. A change that
-    /// takes something away returns only once all recent catalogs have it.
+    /// Runs a check on the cached catalog if that is recent, and otherwise or after a failure on the current one. Dropping or
+    /// altering an account or a database waits for all leases, so a recent catalog cannot admit too much.
     fn check_in_catalog<T>(&self, check: impl Fn(&Catalog) -> Result<T>) -> Result<T> {
         let store = &self.instance.store;
         let passed = store.unexpired_catalog().and_then(|(catalog, _)| check(&catalog).ok());

@@ -20,7 +20,7 @@ use crate::syntax::Parsed;
 /// Maximum number of nodes and slots of all shared plans.
 pub(super) const SHARED_SIZE_MAX: u64 = 128 << 10;
 
-/// By their statement, and the id of the user and the database of the session that has made them.
+/// The server's plan cache, keyed by statement, user id and current database.
 pub(crate) type SharedPlans = Shared<(PlanId, u64, Option<String>), Arc<Kept>>;
 
 /// Names the plan of a parsed statement.

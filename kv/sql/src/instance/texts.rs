@@ -13,10 +13,10 @@ use crate::syntax::{self, Dialect, Parsed, TEXT_BYTES_MAX};
 /// Maximum bytes of all texts. Their trees take ten to fifty times as much.
 const BYTES_MAX: u64 = 2 << 20;
 
-/// The bytes that each text counts as, beside its own.
+/// Overhead that is added to the weight of each text, in bytes.
 const ENTRY_BYTES: usize = 64;
 
-/// By the text, its dialect, and the origin of its `?`.
+/// Cache of parsed statements, keyed by text, dialect and the origin of the placeholders.
 pub(crate) struct Texts(Shared<(Vec<u8>, Dialect, Origin), Arc<Parsed>>);
 
 impl Texts {

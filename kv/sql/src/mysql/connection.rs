@@ -24,7 +24,7 @@ pub(crate) struct Client {
     session: Session,
     capabilities: u32,
     statements: Statements,
-    /// The command before which it was paused; `None` before the login.
+    /// The unanswered command of a paused client; `None` before the login.
     next: Option<Received>,
 }
 
@@ -80,7 +80,7 @@ impl Client {
 }
 
 impl Connection<'_> {
-    /// Answers commands, or first logs the client in. Returns the command before which it has paused.
+    /// Answers commands, beginning with `first`, or with the login if that is `None`. After a pause, returns the unanswered command.
     fn run(
         &mut self,
         first: Option<Received>,
@@ -119,7 +119,7 @@ impl Connection<'_> {
         }
     }
 
-    /// Tells the client why its connection ends, unless it has left.
+    /// Logs a fatal error and sends it to the client. Does nothing after a disconnect.
     fn close(&mut self, error: &Error) {
         if error.kind != Kind::Disconnected {
             log::info!("closing a connection"; "connection" => self.session.process.id, "reason" => &error.message);

@@ -33,7 +33,7 @@ impl<'c, 'a> ResultWriter<'c, 'a> {
         ResultWriter { packets, status, charset, encode, buffer: Vec::new(), has_begun: false }
     }
 
-    /// Whether the statement has a result, which needs an end.
+    /// Whether columns were sent, so that the result must end with an EOF packet.
     pub(super) fn has_begun(&self) -> bool {
         self.has_begun
     }
@@ -44,7 +44,7 @@ impl Output for ResultWriter<'_, '_> {
         (self.buffer, self.has_begun) = (Vec::with_capacity(ROW_BYTES), !columns.is_empty());
         put_length(&mut self.buffer, columns.len() as u64);
         self.packets.send(&self.buffer)?;
-        // All other character sets are described alike.
+        // Only latin1 changes the column definitions, so it bypasses the cached ones.
         if self.charset == Charset::Latin1 {
             return send_columns(self.packets, columns, self.status, self.charset);
         }

@@ -41,7 +41,7 @@ pub(crate) struct Dependencies {
     complete_since: Cell<Timestamp>,
     /// The ids of the tables for which it has asked for statistics.
     estimated: RefCell<BTreeSet<u64>>,
-    /// The estimates that have looked at parameters, by the positions of those and the bits of the share.
+    /// The estimates that have read parameters, keyed by the parameters' positions and the estimated share.
     peeks: RefCell<BTreeMap<(Vec<usize>, u64), Peek>>,
     /// The work for estimates and second plans of nested queries so far.
     spent: Cell<usize>,

@@ -1,7 +1,7 @@
 //! Decides which event loop serves a session: [`Balance`].
 //!
 //! Few loops send larger batches to the stores, and take less CPU for the same work. So connections begin on the *regular* loops,
-//! and the *spare* ones get only what those cannot do. Before a command, a session leaves a loop that is saturated, and it leaves
+//! and the *spare* ones take only the overflow. Before a command, a session leaves a loop that is saturated, and it leaves
 //! a spare loop as soon as a regular one has room.
 
 use std::time::{Duration, Instant};
@@ -62,8 +62,8 @@ impl Balance {
         (0..self.regular).min_by_key(|it| self.loops[*it].lock().connections).unwrap_or(0)
     }
 
-    /// Returns the loop to which a session should move before its next command. A session that `is_alone` in keeping its loop
-    /// busy would saturate any other, too.
+    /// Returns the loop to which a session should move before its next command. `is_alone` means that no other session ran during
+    /// its last wait; such a session would saturate any loop.
     pub(super) fn next_loop(&self, from: usize, is_alone: bool, now: Instant) -> Option<usize> {
         let mut own = self.loops[from].lock();
         if now < own.next_decision {

@@ -56,7 +56,7 @@ impl Socket {
         Ok(Socket { plain: Buffered(BufReader::new(timed)), config, tls: None })
     }
 
-    /// Moves it to the event loop of this thread. If the system refuses that, its old loop goes on waking its fiber.
+    /// Registers the socket with this thread's event loop. If that fails, the old registration stays and still wakes the fiber.
     pub(super) fn follow_thread(&mut self) {
         let timed = self.plain.0.get_mut();
         if let Ok(stream) = register(timed.stream.get_ref().clone()) {

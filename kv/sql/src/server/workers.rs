@@ -131,7 +131,7 @@ impl Connection {
         Ok(Connection { socket, client: Client::new(session) })
     }
 
-    /// Serves it on a loop. Returns it with the number of another loop if it has to move there.
+    /// Serves the connection on loop `number`. If it must move, returns the target loop and the connection.
     fn serve(self, workers: &Workers, number: usize) -> Option<(usize, Box<Connection>)> {
         let (Connection { mut socket, client }, mut next) = (self, None);
         let client = client.serve(&mut socket, &mut || {

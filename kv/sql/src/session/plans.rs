@@ -37,7 +37,7 @@ pub(super) struct Plans(Mutex<State>);
 
 #[derive(Default)]
 struct State {
-    /// Each with whether it was used again.
+    /// Each plan has a flag that is set when it is reused.
     kept: HashMap<PlanId, (Arc<Kept>, bool)>,
     /// The plan that is dropped when the running statement ends.
     transient: Option<PlanId>,
@@ -160,7 +160,7 @@ impl Session {
         })
     }
 
-    /// Keeps a plan of some size; without one, only until the statement ends.
+    /// Caches a plan, with `size` as its weight. `None` keeps it only until the statement ends.
     fn keep_plan(&self, id: PlanId, kept: Kept, size: Option<usize>) {
         let kept = Arc::new(kept);
         if let Some((key, size)) = self.shared_key(id).zip(size) {

@@ -162,7 +162,7 @@ impl Place {
 }
 
 impl Clause {
-    /// Returns the clause after a word, which `is_bare` outside of all parentheses of its query.
+    /// Returns the clause that follows a word. `is_bare` means that the word is outside of all parentheses of its query.
     fn after(self, word: &Token<'_>, is_bare: bool) -> Clause {
         let ends = || word.is_any(&["GROUP", "HAVING", "WINDOW", "ORDER", "LIMIT", "UNION"]);
         match self {
