@@ -26,6 +26,22 @@ pub(crate) const EMPTY: &[u8] = &[VERSION];
 /// The id of a column, and the bytes of its value unless that is null.
 pub type Cell<'a> = (u32, Option<&'a [u8]>);
 
+/// A quick test that passes the ids of some columns, and few others.
+#[derive(Clone, Copy)]
+pub(crate) struct Sieve(u64);
+
+impl Sieve {
+    const ALL: Sieve = Sieve(u64::MAX);
+
+    pub(crate) fn of(columns: impl IntoIterator<Item = u32>) -> Sieve {
+        Sieve(columns.into_iter().fold(0, |bits, it| bits | 1 << (it % u64::BITS)))
+    }
+
+    fn passes(self, column: u32) -> bool {
+        self.0 >> (column % u64::BITS) & 1 == 1
+    }
+}
+
 /// Encodes cells with the ids of their columns.
 #[must_use]
 pub fn encode<'a>(cells: impl IntoIterator<Item = (u32, &'a value::Value)>) -> Vec<u8> {
@@ -77,17 +93,43 @@ pub fn split(row: &[u8]) -> Option<Vec<Cell<'_>>> {
 
 /// Passes on each cell of a row, also in its stored form. Returns `None` if the row is damaged.
 pub fn visit<'a>(row: &'a [u8], mut each: impl FnMut(Cell<'a>, &'a [u8])) -> Option<()> {
+    visit_some(row, Sieve::ALL, |cell, stored| {
+        each(cell, stored);
+        true
+    })
+}
+
+/// Passes on the cells that pass a sieve, until `each` returns `false`. Returns `None` if the row is damaged up to there.
+#[inline]
+pub(crate) fn visit_some<'a>(
+    row: &'a [u8],
+    sieve: Sieve,
+    mut each: impl FnMut(Cell<'a>, &'a [u8]) -> bool,
+) -> Option<()> {
     let mut rest = row.strip_prefix(&[VERSION])?;
     while !rest.is_empty() {
         let before = rest;
-        let column = take_varint(&mut rest)?.try_into().ok()?;
-        let cell = match usize::try_from(take_varint(&mut rest)?).ok()? {
-            0 => None,
-            length => Some(rest.split_off(..length - 1)?),
+        let (column, length);
+        (column, length, rest) = match rest {
+            [column @ ..0x80, length @ ..0x80, rest @ ..] => {
+                ((*column).into(), (*length).into(), rest)
+            }
+            _ => split_long_head(rest)?,
         };
-        each((column, cell), &before[..before.len() - rest.len()]);
+        let cell = rest.split_off(..length.saturating_sub(1))?;
+        if sieve.passes(column)
+            && !each((column, (length > 0).then_some(cell)), &before[..before.len() - rest.len()])
+        {
+            break;
+        }
     }
     Some(())
+}
+
+/// Returns the two numbers with which a cell begins, and the bytes after them.
+fn split_long_head(mut cells: &[u8]) -> Option<(u32, usize, &[u8])> {
+    let column = take_varint(&mut cells)?.try_into().ok()?;
+    Some((column, take_varint(&mut cells)?.try_into().ok()?, cells))
 }
 
 /// Whether a row has a cell of a column. One that is older than the column has none.
@@ -98,13 +140,16 @@ pub fn has_column(row: &[u8], column: u32) -> bool {
     is_found
 }
 
-/// Appends a row with only the cells of some columns. Returns `None` if the row is damaged.
+/// Appends a row with only the cells of some sorted columns. Returns `None` if the row is damaged before the last of them.
 pub(crate) fn project(row: &[u8], columns: &[u32], out: &mut Vec<u8>) -> Option<()> {
+    let mut missing = columns.len();
     out.push(VERSION);
-    visit(row, |(column, _), stored| {
+    visit_some(row, Sieve::of(columns.iter().copied()), |(column, _), stored| {
         if columns.binary_search(&column).is_ok() {
             out.extend_from_slice(stored);
+            missing -= 1;
         }
+        missing > 0
     })
 }
 

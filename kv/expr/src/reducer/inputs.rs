@@ -7,7 +7,7 @@ use crate::error::Error;
 use crate::evaluator::Evaluator;
 use crate::function::Function;
 use crate::program::{Expr, Never, Position, Program};
-use crate::row;
+use crate::row::{self, Sieve};
 
 /// Maximum bytes of the arguments of a call that may take their square.
 const ARGUMENT_BYTES_MAX: usize = 8 << 10;
@@ -23,6 +23,7 @@ impl From<Error> for Undecided {
 
 pub(super) struct Inputs<'a> {
     columns: &'a [(u32, Type, Value)],
+    sieve: Sieve,
     values: Vec<Value>,
     /// Number of nodes in the program's expressions.
     nodes: usize,
@@ -34,7 +35,8 @@ impl<'a> Inputs<'a> {
         let mut nodes = program.inputs.len() * program.inputs.len();
         program.exprs().for_each(|it| it.walk(&mut |_| nodes += 1));
         let values = vec![Value::Null; program.inputs.len()];
-        Inputs { columns: &program.inputs, values, nodes, fuel }
+        let sieve = Sieve::of(program.inputs.iter().map(|it| it.0));
+        Inputs { columns: &program.inputs, sieve, values, nodes, fuel }
     }
 
     pub(super) fn has_fuel(&self) -> bool {
@@ -48,7 +50,7 @@ impl<'a> Inputs<'a> {
             return Ok(());
         }
         let (mut is_valid, mut found) = (true, 0);
-        let visited = row::visit(stored, |(id, cell), _| {
+        let visited = row::visit_some(stored, self.sieve, |(id, cell), _| {
             if let Some(at) = self.columns.iter().position(|it| it.0 == id) {
                 match cell
                     .map_or(Some(Value::Null), |it| row::decode_datum(it, &self.columns[at].1))
@@ -57,6 +59,7 @@ impl<'a> Inputs<'a> {
                     None => is_valid = false,
                 }
             }
+            found < self.columns.len()
         });
         visited.filter(|()| is_valid).ok_or(Undecided)?;
         if found != self.columns.len() {
