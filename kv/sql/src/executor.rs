@@ -28,6 +28,7 @@ mod foreign_keys;
 mod group;
 mod hash;
 mod insert;
+mod join_filter;
 mod leap;
 mod limit;
 mod offset;
@@ -73,6 +74,9 @@ const ACCOUNTED_BYTES: usize = 256;
 /// Takes the row that is in the slots. Returns whether it wants more.
 type Consumer<'c, 'a> = &'c mut dyn FnMut(&mut Executor<'a>) -> Result<bool>;
 
+/// The partial aggregates of the rows for which one stands, if a store has combined some.
+type Partials = Option<Rc<[Partial]>>;
+
 /// Resources available to a statement.
 #[derive(Clone, Copy)]
 pub(crate) struct Resources<'a> {
@@ -116,8 +120,8 @@ pub(crate) struct Executor<'a> {
     parameters: &'a [Value],
     /// Reused buffer for the key of a hash probe.
     key_buffer: Vec<u8>,
-    /// The partial aggregates of the rows for which the present one stands, if a store has combined some.
-    partials: Option<Vec<Partial>>,
+    /// Those of the present row.
+    partials: Partials,
     /// `Some` under `EXPLAIN ANALYZE`.
     profile: Option<profile::Profile>,
     /// Memory that is held until the statement ends.
@@ -135,8 +139,7 @@ pub(crate) struct Executor<'a> {
     long_scans: HashMap<*const Scan, first_pages::Begun>,
     is_rehearsing: bool,
     idle: fetched::Idle,
-    /// The [runtime filters](runtime_filter) of joins, by the address of their scan; `None` after the join's first run.
-    join_filters: HashMap<*const Scan, Option<Expr>>,
+    join_filters: join_filter::JoinFilters,
     /// The generators of the calls of `RAND` with a constant seed, by the number of the call.
     sequences: HashMap<i128, random::Sequence>,
     /// The work since the interrupt was checked, in rows.
@@ -194,7 +197,7 @@ impl<'a> Executor<'a> {
             long_scans: HashMap::new(),
             is_rehearsing: false,
             idle: fetched::Idle::default(),
-            join_filters: HashMap::new(),
+            join_filters: join_filter::JoinFilters::default(),
             sequences: HashMap::new(),
             steps: 0,
             scanned: 0,
@@ -280,6 +283,19 @@ impl<'a> Executor<'a> {
             }
         }
         Ok(true)
+    }
+
+    /// Passes on the rows that `multiply` makes of the present one. Each stands for as many as that does.
+    fn multiplying(
+        &mut self,
+        multiply: impl FnOnce(&mut Self, Consumer<'_, 'a>) -> Result<bool>,
+        consume: Consumer<'_, 'a>,
+    ) -> Result<bool> {
+        let Some(partials) = self.partials.take() else { return multiply(self, consume) };
+        multiply(self, &mut |executor| {
+            executor.partials = Some(partials.clone());
+            consume(executor)
+        })
     }
 
     fn step(&mut self) -> Result<()> {

@@ -5,6 +5,7 @@
 //! correlated subquery simply reads the slots of the outer row.
 
 mod bounds;
+mod combined;
 mod expr;
 mod lookups;
 mod pushed;
@@ -171,6 +172,8 @@ pub(crate) struct Hash {
     pub(crate) has_finer_lookup: bool,
     /// The expected cost of the input in rows, if it has a lookup; 0 if that is not known.
     pub(crate) rows: usize,
+    /// Whether it is built before the outer side of its join begins, so that its keys filter all of that.
+    pub(crate) comes_first: bool,
 }
 
 /// A table in a statement. Its columns have consecutive slots, and the key of the row has the next one.
@@ -201,6 +204,8 @@ pub(crate) struct AggregateCall {
     pub(crate) is_distinct: bool,
     pub(crate) order: Vec<SortKey>,
     pub(crate) result: Arc<Field>,
+    /// Whether a row that [stands for several](combined) brings only their number, and the call takes its arguments that often.
+    pub(crate) is_weighted: bool,
 }
 
 #[derive(Clone, Debug)]
@@ -311,6 +316,17 @@ impl Operator {
 }
 
 impl AggregateCall {
+    /// Creates a call without `DISTINCT` or an order.
+    pub(crate) fn new(function: Aggregate, arguments: Vec<Expr>, result: Arc<Field>) -> Self {
+        let order = Vec::new();
+        AggregateCall { function, arguments, is_distinct: false, order, result, is_weighted: false }
+    }
+
+    /// Whether its result can change if a row is repeated.
+    pub(crate) fn counts_repeats(&self) -> bool {
+        !self.is_distinct && !matches!(self.function, Aggregate::Extreme(_))
+    }
+
     pub(crate) fn exprs(&self) -> impl Iterator<Item = &Expr> {
         self.arguments.iter().chain(self.order.iter().map(|it| &it.expr))
     }
@@ -331,6 +347,12 @@ impl TableRef {
 
     pub(crate) fn columns(&self) -> Range<Slot> {
         self.first..self.key_slot()
+    }
+
+    /// Returns an expression for the column in a slot, if that is one of its own.
+    pub(crate) fn column(&self, slot: Slot) -> Option<Expr> {
+        let ty = self.table.columns.get(slot.checked_sub(self.first)?)?.ty.clone();
+        Some(Expr::Field(Arc::new(Field { slot, ty, ..Field::default() })))
     }
 
     /// Whether some slots include those of its primary key.

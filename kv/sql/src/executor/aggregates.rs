@@ -10,12 +10,12 @@ use foldhash::HashMap;
 use super::memory::Reservation;
 use super::rows::{Key, Rows};
 use super::sorter::Sorter;
-use super::{Evaluator, Executor, Resources};
+use super::{Evaluator, Executor, Partials, Resources};
 use crate::codec::key;
 use crate::datum::Value;
 use crate::error::{Result, error};
 use crate::fiber;
-use crate::function::aggregate::{Accumulator, Aggregate, Partial};
+use crate::function::aggregate::{Accumulator, Aggregate};
 use crate::plan::{AggregateCall, Slot};
 
 /// Groups take this part of a statement's memory.
@@ -89,13 +89,24 @@ impl<'p> Groups<'p> {
         &mut self,
         executor: &mut Executor<'_>,
         group: usize,
-        partials: Option<Vec<Partial>>,
+        partials: Partials,
     ) -> Result<()> {
         let mut each = self.calls.iter().zip(group * self.calls.len()..);
         match partials {
             None => each.try_for_each(|(call, at)| self.accumulate(executor, call, at)),
-            Some(partials) => each.zip(partials).try_for_each(|((call, at), partial)| {
-                Ok(self.states[at].accumulator.merge(&call.function, &call.result.ty, partial)?)
+            Some(partials) => each.zip(&*partials).try_for_each(|((call, at), partial)| {
+                if !call.is_weighted {
+                    let AggregateCall { function, result, .. } = call;
+                    return Ok(self.states[at].accumulator.merge(
+                        function,
+                        &result.ty,
+                        partial.clone(),
+                    )?);
+                }
+                let times = if call.counts_repeats() { partial.0 } else { 1 };
+                (0..times).try_for_each(|_| {
+                    executor.step().and_then(|()| self.accumulate(executor, call, at))
+                })
             }),
         }
     }

@@ -11,10 +11,10 @@
 use std::ptr;
 
 use super::fetched::{Ahead, Needs, PAIRS_MAX, is_full};
+use super::join_filter::Filterable;
 use super::memory::Reservation;
 use super::rehearsal::Rehearsed;
-use super::runtime_filter::{self, Filterable};
-use super::{Consumer, Executor, first_pages};
+use super::{Consumer, Executor, Partials, first_pages, runtime_filter};
 use crate::datum::Value;
 use crate::error::{Error, Result};
 use crate::plan::{Expr, Lookup, Plan, RANKS, Scan, Slot};
@@ -33,8 +33,7 @@ struct Batch<'l, 'p> {
     filterable: Option<Filterable<'p>>,
     /// The slots of the input whose values matter.
     slots: Vec<Slot>,
-    /// Each with the warnings that came before it.
-    rows: Vec<(Vec<Value>, Vec<Error>)>,
+    rows: Vec<Held>,
     rows_max: usize,
     /// Whether the consumer probably stops after some rows.
     is_limited: bool,
@@ -43,6 +42,15 @@ struct Batch<'l, 'p> {
     /// The number of the statement's warnings that are not held back.
     warnings: usize,
     memory: Reservation,
+}
+
+/// A row of a batch.
+#[derive(Default)]
+struct Held {
+    values: Vec<Value>,
+    partials: Partials,
+    /// The warnings that came before it.
+    warnings: Vec<Error>,
 }
 
 /// Result of the fetch of one lookup.
@@ -62,11 +70,11 @@ impl<'a> Executor<'a> {
         right: &Plan,
         consume: Consumer<'_, 'a>,
     ) -> Result<bool> {
-        let (table, lookups) = (self.filterable(left, right), right.lookups());
-        let wants_more =
-            self.run_batched(left, &[], (&lookups, table), &mut |it| it.run(right, consume));
-        table.into_iter().for_each(|it| self.end_filter(it));
-        wants_more
+        self.with_join_filters(left, right, |executor, filterable| {
+            executor.run_batched(left, &[], (&right.lookups(), filterable), &mut |executor| {
+                executor.multiplying(|it, consume| it.run(right, consume), consume)
+            })
+        })
     }
 
     /// Passes on the rows of a plan that satisfy some conditions, to a consumer that makes `lookups` for each.
@@ -111,10 +119,11 @@ impl<'a> Executor<'a> {
         };
         let ended =
             self.filter(input, conditions, &mut |executor| executor.hold(&mut batch, consume));
-        if let Some(table) = batch.filterable
-            && let Some(at) = batch.slots.iter().position(|it| *it == table.probe)
-        {
-            self.begin_filter(table, batch.rows.iter().map(|(row, _)| row[at].clone()).collect());
+        if let Some(table) = batch.filterable {
+            self.filter_table(table, |slot| {
+                let at = batch.slots.iter().position(|it| *it == slot)?;
+                Some(batch.rows.iter().map(|it| it.values[at].clone()).collect())
+            });
         }
         let wants_more = match ended {
             Err(error) if !error.is_of_row() => Err(error),
@@ -147,17 +156,19 @@ impl<'a> Executor<'a> {
 
     /// Adds the row in the slots to a batch, and passes that on if it is full.
     fn hold(&mut self, batch: &mut Batch<'_, '_>, consume: Consumer<'_, 'a>) -> Result<bool> {
-        // A batch would lose the partial aggregates of a row that stands for a group.
-        if self.partials.is_some()
-            || batch.rows.is_empty() && !self.is_worth_holding(batch.lookups, batch.filterable)
-        {
+        if batch.rows.is_empty() && !self.is_worth_holding(batch.lookups, batch.filterable) {
             let wants_more = consume(self);
             batch.warnings = self.warnings.len();
             return wants_more;
         }
-        let row = self.save(&batch.slots);
-        let is_full = is_full(&mut batch.memory, row.iter().map(Value::memory_bytes).sum());
-        batch.rows.push((row, self.warnings.split_off(batch.warnings)));
+        let (values, partials) = (self.save(&batch.slots), self.partials.take());
+        let held = values.iter().chain(partials.iter().flat_map(|it| it.iter().map(|it| &it.1)));
+        let is_full = is_full(&mut batch.memory, held.map(Value::memory_bytes).sum());
+        batch.rows.push(Held {
+            values,
+            partials,
+            warnings: self.warnings.split_off(batch.warnings),
+        });
         if is_full || batch.rows.len() >= batch.rows_max {
             batch.filterable = None;
             self.pass_on(batch, consume)
@@ -189,8 +200,9 @@ impl<'a> Executor<'a> {
                 if std::mem::replace(&mut misses, executor.idle.misses) != executor.idle.misses {
                     executor.fetch_all(batch, &rows[at..count])?;
                 }
-                let (row, warnings) = std::mem::take(&mut rows[at]);
-                executor.fill(&batch.slots, row);
+                let Held { values, partials, warnings } = std::mem::take(&mut rows[at]);
+                executor.fill(&batch.slots, values);
+                executor.partials = partials;
                 warnings.into_iter().for_each(|it| executor.note(it));
                 consume(executor)
             });
@@ -204,11 +216,7 @@ impl<'a> Executor<'a> {
     }
 
     /// Fetches the missing lookups for some rows of a batch, if they are several. Returns `false` if that takes too much memory.
-    fn fetch_all(
-        &mut self,
-        batch: &mut Batch<'_, '_>,
-        rows: &[(Vec<Value>, Vec<Error>)],
-    ) -> Result<bool> {
+    fn fetch_all(&mut self, batch: &mut Batch<'_, '_>, rows: &[Held]) -> Result<bool> {
         for lookup in batch.lookups {
             if rows.len() <= 1
                 || self.ahead.contains_key(&key_of(lookup))
@@ -242,10 +250,10 @@ impl<'a> Executor<'a> {
         &mut self,
         batch: &Batch<'_, '_>,
         lookup @ Lookup { scan, .. }: &Lookup<'_>,
-        rows: &[(Vec<Value>, Vec<Error>)],
+        rows: &[Held],
     ) -> Result<Fetch> {
         let found = match lookup.is_indirect() {
-            true => self.rehearse(lookup, &batch.slots, rows)?,
+            true => self.rehearse(lookup, &batch.slots, rows.iter().map(|it| &it.values[..]))?,
             false => Rehearsed::Needs(self.needs_of(scan, &batch.slots, rows), rows.len()),
         };
         let ahead = match found {
@@ -269,15 +277,10 @@ impl<'a> Executor<'a> {
     }
 
     /// Returns the reads of a scan for some rows. The scan itself reports what is wrong with a key.
-    fn needs_of(
-        &mut self,
-        scan: &Scan,
-        slots: &[Slot],
-        rows: &[(Vec<Value>, Vec<Error>)],
-    ) -> Needs {
+    fn needs_of(&mut self, scan: &Scan, slots: &[Slot], rows: &[Held]) -> Needs {
         let (mut needs, mut ranges, warnings) = (self.no_needs(scan), 0, self.warnings.len());
-        for (row, _) in rows {
-            self.restore(slots, row);
+        for row in rows {
+            self.restore(slots, &row.values);
             ranges += self.add_needs(scan, &mut needs).unwrap_or_default();
             if ranges > PAIRS_MAX * BATCH_MAX {
                 break;

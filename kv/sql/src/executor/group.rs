@@ -1,10 +1,9 @@
 //! `GROUP BY`. Groups are produced in the order of their keys, or in that of a sorted input.
 
 use super::aggregates::Groups;
-use super::{Consumer, Executor};
+use super::{Consumer, Executor, Partials};
 use crate::datum::Value;
 use crate::error::Result;
-use crate::function::aggregate::Partial;
 use crate::plan::{AggregateCall, Expr, Plan, Slot, lookups_in};
 
 impl<'a> Executor<'a> {
@@ -27,9 +26,8 @@ impl<'a> Executor<'a> {
                 Some(number) => number,
                 None if groups.is_full() => {
                     let mut row = executor.save(kept);
-                    row.extend(
-                        partials.into_iter().flatten().flat_map(|(count, it)| [count.into(), it]),
-                    );
+                    let partials = partials.iter().flat_map(|it| it.iter().cloned());
+                    row.extend(partials.flat_map(|(count, it)| [count.into(), it]));
                     return later.add(key.clone(), row);
                 }
                 None => groups.begin(&key, executor.values(kept))?,
@@ -113,7 +111,7 @@ fn evaluated<'p>(keys: &'p [Expr], calls: &'p [AggregateCall]) -> impl Iterator<
     keys.iter().chain(calls.iter().flat_map(AggregateCall::exprs))
 }
 
-fn partials_in(values: &[Value]) -> Option<Vec<Partial>> {
+fn partials_in(values: &[Value]) -> Partials {
     let pairs = values.as_chunks().0.iter();
     let partials = pairs.map(|[count, value]| (count.to_int() as u64, value.clone()));
     (!values.is_empty()).then(|| partials.collect())

@@ -52,11 +52,17 @@ impl<'a> Executor<'a> {
         let key = self.hash_key_of((&hash.probe, hash.strict), &mut buffer)?;
         let rows = key.map(|it| table.get(Some(it)));
         self.key_buffer = buffer;
-        let Some(rows) = rows else { return Ok(true) };
+        let mut rows = rows.into_iter().flatten().peekable();
+        table.note_probe(rows.peek().is_some());
         self.each(rows, |executor, row| {
             executor.restore(&table.slots, &row?);
             consume(executor)
         })
+    }
+
+    /// Returns the table of a hash operator without lookups, which it may have to build now.
+    pub(super) fn table_for(&mut self, input: &Plan, hash: &Hash) -> Result<Rc<HashTable>> {
+        self.cached(input, &hash.outer).map_or_else(|| self.build_for(input, hash, Size::ANY), Ok)
     }
 
     /// Runs the lookup of a hash operator. It may read far more rows than the join keeps.

@@ -4,7 +4,7 @@ mod chains;
 mod partial;
 
 use std::borrow::Cow;
-use std::cell::{OnceCell, RefCell};
+use std::cell::{Cell, OnceCell, RefCell};
 use std::cmp::Ordering;
 use std::ptr;
 use std::rc::Rc;
@@ -64,6 +64,8 @@ pub(super) struct HashTable {
     scanned_tables: Vec<u64>,
     /// Whether a rehearsal has built it, and dropped the warnings of its rows.
     pub(super) is_rehearsed: bool,
+    /// The number of a join's probes that have found no row, less that of the others; `None` once it is known to be selective.
+    misses: Cell<Option<i64>>,
     memory: Reservation,
 }
 
@@ -75,6 +77,17 @@ impl HashTable {
     pub(super) fn all(&self) -> impl Iterator<Item = Result<Row<'_>>> {
         let in_memory = (0..self.rows.len()).map(|at| self.rows.row(at));
         chained(in_memory, self.file.as_ref().map(|it| Box::new(it.all())))
+    }
+
+    pub(super) fn note_probe(&self, has_found: bool) {
+        self.misses.update(|it| Some(it? + if has_found { -1 } else { 1 }));
+    }
+
+    /// Whether at least half of its probes so far have found nothing. That verdict stays, since a filter by its keys makes
+    /// the later probes succeed.
+    pub(super) fn is_selective(&self) -> bool {
+        self.misses.update(|it| it.filter(|misses| *misses < 0));
+        self.misses.get().is_none()
     }
 
     /// Returns the number of rows that share the key of an average one. In a file, all may.
@@ -153,6 +166,7 @@ impl Executor<'_> {
             outer: self.save(outer),
             scanned_tables: Vec::new(),
             is_rehearsed: self.is_rehearsing,
+            misses: Cell::new(Some(0)),
             memory: self.memory.sibling(),
         };
         let (earlier, mut sorter) = (std::mem::take(&mut self.scanned_tables), None);

@@ -102,7 +102,7 @@ impl<'a> Executor<'a> {
             Operator::Rollup(keys) => {
                 let lookups = lookups_in(operator.exprs());
                 self.run_ahead(input, &[], &lookups, &mut |executor| {
-                    executor.roll_up(keys, consume)
+                    executor.multiplying(|it, consume| it.roll_up(keys, consume), consume)
                 })
             }
             Operator::Sort { keys, limit, kept } => self.sort(input, keys, *limit, kept, consume),

@@ -27,23 +27,23 @@ pub(super) enum Rehearsed {
 
 impl<'a> Executor<'a> {
     /// Collects the reads that a lookup is going to make for some rows of these slots.
-    pub(super) fn rehearse(
+    pub(super) fn rehearse<'r>(
         &mut self,
         Lookup { lefts, scan, .. }: &Lookup<'_>,
         slots: &[Slot],
-        rows: &[(Vec<Value>, Vec<Error>)],
+        rows: impl ExactSizeIterator<Item = &'r [Value]>,
     ) -> Result<Rehearsed> {
         if !lefts.iter().all(|it| it.may_run_ahead(self.slots.len())) {
             return Ok(Rehearsed::Useless);
         }
         let (profile, scanned, warnings) = (self.profile.take(), self.scanned, self.warnings.len());
-        let (mut needs, mut lookups) = (self.no_needs(scan), 0);
+        let (mut needs, mut lookups, lookups_max) = (self.no_needs(scan), 0, ROWS_MAX * rows.len());
         self.is_rehearsing = true;
-        let is_whole = self.each(rows, |executor, (row, _)| {
+        let is_whole = self.each(rows, |executor, row| {
             executor.restore(slots, row);
             executor.run_nested(lefts, &mut |executor| {
                 lookups += executor.add_needs(scan, &mut needs)?;
-                Ok(lookups <= ROWS_MAX * rows.len())
+                Ok(lookups <= lookups_max)
             })
         });
         (self.is_rehearsing, self.profile, self.scanned) = (false, profile, scanned);

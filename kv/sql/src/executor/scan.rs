@@ -1,5 +1,7 @@
 //! Reads the rows of a table: its [ranges](super::ranges) become gets or scans.
 
+use std::rc::Rc;
+
 use bytes::Bytes;
 use expr::program::decode_group;
 use foldhash::{HashSet, HashSetExt};
@@ -85,6 +87,7 @@ impl<'a> Executor<'a> {
         if scan.is_reverse {
             ranges.reverse();
         }
+        self.update_join_filters(scan);
         let cursor = self.cursor(scan, &span, ranges)?;
         let mut cursor = self.fetched_cursor(scan, &cursor).unwrap_or(cursor);
         let (mut pages, mut rows) = (0_usize, 0);
@@ -98,7 +101,7 @@ impl<'a> Executor<'a> {
                 true => pages == 1 && is_reduced(scan) && self.txn()?.has_written(&span)?,
                 false => pages.is_power_of_two(),
             };
-            if may_improve && cursor.has_more() {
+            if cursor.has_more() && (self.update_join_filters(scan) || may_improve) {
                 self.push_down(scan, &span, &mut cursor, rows)?;
             }
         }
@@ -285,7 +288,7 @@ impl<'a> Executor<'a> {
     fn open_group(&mut self, scan: &Scan, stored: &[u8]) -> Option<Bytes> {
         let is_grouped = matches!(scan.pushed.reduction, Some(Reduction::Groups(..)));
         let (first, partials) = is_grouped.then(|| decode_group(stored)).flatten().unzip();
-        self.partials = partials.filter(|it| !it.is_empty());
+        self.partials = partials.filter(|it| !it.is_empty()).map(Rc::from);
         first
     }
 }

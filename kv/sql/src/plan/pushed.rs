@@ -7,14 +7,17 @@ use std::sync::Arc;
 use expr::program::{self, Fold};
 
 use super::{
-    AggregateCall, Bounds, Expr, Field, Operator, Plan, Reduction, Scan, Slot, SortKey, TableRef,
-    Test, has_subquery,
+    AggregateCall, Bounds, Expr, Operator, Plan, Reduction, Scan, Slot, SortKey, TableRef, Test,
+    has_subquery,
 };
 use crate::datum::{Type, Value};
 use crate::syntax::ast::{Comparison, SetOperator};
 
 /// Maximum number of rows of a top-n in the stores.
 pub(crate) const TOP_ROWS_MAX: usize = 4096;
+
+/// Tells whether it pays to combine the rows of a scan by some keys.
+pub(super) type IsWorth<'a> = &'a dyn Fn(&Scan, &[Expr]) -> bool;
 
 /// Passes an operator that is put on top of a plan to the scan below, as far as possible.
 pub(super) fn push(plan: &mut Plan, operator: &Operator) {
@@ -41,9 +44,9 @@ pub(super) fn push(plan: &mut Plan, operator: &Operator) {
         }
         (Operator::Group { keys, aggregates, .. }, plan) => {
             match aggregates.iter().map(fold).collect::<Option<Vec<_>>>() {
-                Some(folds) => group(plan, keys, &folds),
+                Some(folds) => group(plan, keys, &folds, &|_, _| true),
                 None if let Some(arguments) = distinct_arguments(aggregates) => {
-                    group(plan, &[keys.clone(), arguments].concat(), &[]);
+                    group(plan, &[keys.clone(), arguments].concat(), &[], &|_, _| true);
                 }
                 None => {}
             }
@@ -87,10 +90,10 @@ fn becomes_pushable(condition: &Expr) -> bool {
 }
 
 /// Lets the stores form the groups of each scan whose rows reach the end of a plan one by one.
-fn group(plan: &mut Plan, keys: &[Expr], folds: &[(Fold, Expr)]) {
+pub(super) fn group(plan: &mut Plan, keys: &[Expr], folds: &[(Fold, Expr)], is_worth: IsWorth<'_>) {
     match plan {
         Plan::Set { operator: SetOperator::Union, left, right, .. } => {
-            [left, right].into_iter().for_each(|side| group(side, keys, folds));
+            [left, right].into_iter().for_each(|side| group(side, keys, folds, is_worth));
         }
         // It runs only for the first row of each group, so it must have no effects.
         Plan::Unary(input, Operator::Project(computed))
@@ -99,7 +102,7 @@ fn group(plan: &mut Plan, keys: &[Expr], folds: &[(Fold, Expr)]) {
             let keys = keys.iter().map(|it| inlined(it, computed)).collect::<Option<Vec<_>>>();
             let folds = folds.iter().map(|(fold, it)| Some((*fold, inlined(it, computed)?)));
             if let Some((keys, folds)) = keys.zip(folds.collect::<Option<Vec<_>>>()) {
-                group(input, &keys, &folds);
+                group(input, &keys, &folds, is_worth);
             }
         }
         // The stores cannot read the columns of an index entry, but they can count entries.
@@ -107,6 +110,7 @@ fn group(plan: &mut Plan, keys: &[Expr], folds: &[(Fold, Expr)]) {
             if !scan.is_point_get()
                 && keys.is_empty()
                 && folds.iter().all(|it| it.1.slots().is_empty())
+                && is_worth(scan, keys)
             {
                 scan.pushed.reduction = Some(Reduction::Groups(Vec::new(), folds.to_vec()));
             }
@@ -115,6 +119,7 @@ fn group(plan: &mut Plan, keys: &[Expr], folds: &[(Fold, Expr)]) {
             let slots: Vec<Slot> = keys.iter().filter_map(Expr::as_slot).collect();
             if let Some(scan) = whole_scan(plan).filter(|_| keys.iter().all(is_pushable))
                 && !scan.source.is_identified_by(&slots)
+                && is_worth(scan, keys)
             {
                 scan.pushed.reduction = Some(Reduction::Groups(keys.to_vec(), folds.to_vec()));
             }
@@ -144,15 +149,11 @@ fn below_projection(plan: &mut Plan) -> (&mut Plan, &[(Slot, Expr)]) {
 
 /// Returns the expression over a table that fills a slot, if the stores can compute it.
 fn source_of(slot: Slot, table: &TableRef, computed: &[(Slot, Expr)]) -> Option<Expr> {
-    let column = || {
-        let ty = table.table.columns.get(slot.checked_sub(table.first)?)?.ty.clone();
-        Some(Expr::Field(Arc::new(Field { slot, ty, ..Field::default() })))
-    };
     computed
         .iter()
         .find(|it| it.0 == slot)
         .map(|it| it.1.clone())
-        .or_else(column)
+        .or_else(|| table.column(slot))
         .filter(is_pushable)
 }
 
@@ -166,11 +167,12 @@ fn distinct_arguments(calls: &[AggregateCall]) -> Option<Vec<Expr>> {
 
 /// Returns an expression that reads the input of a projection instead of its columns, if the stores can compute it.
 fn inlined(expr: &Expr, computed: &[(Slot, Expr)]) -> Option<Expr> {
-    let mut inline = |leaf: &Expr| {
-        let column = computed.iter().find(|(slot, _)| leaf.as_slot() == Some(*slot));
-        Some(column.map_or(leaf, |it| &it.1).clone())
-    };
-    expr.rewrite(&mut inline).filter(is_pushable)
+    expr.rewrite(&mut |leaf| Some(source_in(computed, leaf).clone())).filter(is_pushable)
+}
+
+/// Returns the expression by which a projection fills a column, or else the column.
+pub(super) fn source_in<'e>(computed: &'e [(Slot, Expr)], column: &'e Expr) -> &'e Expr {
+    computed.iter().find(|(slot, _)| column.as_slot() == Some(*slot)).map_or(column, |it| &it.1)
 }
 
 /// Returns sort keys that read the table instead of computed columns.
@@ -185,7 +187,7 @@ fn top(keys: &[SortKey], computed: &[(Slot, Expr)]) -> Option<Vec<SortKey>> {
         .filter(|_| !computed.iter().any(|it| it.1.is_volatile()))
 }
 
-fn fold(call: &AggregateCall) -> Option<(Fold, Expr)> {
+pub(super) fn fold(call: &AggregateCall) -> Option<(Fold, Expr)> {
     let [argument] = &call.arguments[..] else { return None };
     let fold = Fold::of(&call.function, &argument.ty())?;
     (!call.is_distinct && call.order.is_empty() && is_pushable(argument))

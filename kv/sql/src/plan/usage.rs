@@ -3,11 +3,16 @@
 
 use std::collections::HashSet;
 use std::ptr;
+use std::sync::Arc;
 
-use super::{Bounds, Expr, Operator, Plan, Query, Scan, Slot, Statement, Subquery, Target, Test};
+use super::{
+    Bounds, Expr, Field, Operator, Plan, Query, Scan, Slot, Statement, Subquery, Target, Test,
+};
 
 struct Usage {
     is_read: Vec<bool>,
+    /// The columns that expressions have read, if those are asked for.
+    columns: Option<Vec<Arc<Field>>>,
     /// Copies of an expression share their subqueries.
     visited: HashSet<*const Subquery>,
     /// Whether it has met a volatile call or an operator that locks, and a scan that locks.
@@ -22,6 +27,17 @@ impl Plan {
         usage.plan(self);
         // Without a limit, the consumer takes all rows.
         !(usage.has_effects || usage.has_locking_scan && self.expected().is_some())
+    }
+
+    /// Returns the columns that its expressions read, among which are all that it takes from an outer row. `None` if it has
+    /// effects.
+    pub(super) fn read_columns(&self) -> Option<impl Iterator<Item = Expr> + use<>> {
+        let mut usage = Usage { columns: Some(Vec::new()), ..Usage::new(0) };
+        usage.plan(self);
+        let mut columns = usage.columns.filter(|_| !usage.has_effects)?;
+        columns.sort_by_key(|it| it.slot);
+        columns.dedup_by_key(|it| it.slot);
+        Some(columns.into_iter().map(Expr::Field))
     }
 
     /// Returns at least the slots in which it passes its rows on.
@@ -105,7 +121,7 @@ impl Statement {
 impl Usage {
     fn new(slots: usize) -> Usage {
         let (is_read, visited) = (vec![false; slots], HashSet::new());
-        Usage { is_read, visited, has_effects: false, has_locking_scan: false }
+        Usage { is_read, columns: None, visited, has_effects: false, has_locking_scan: false }
     }
 
     fn target(&mut self, target: &Target) {
@@ -113,7 +129,7 @@ impl Usage {
     }
 
     fn query(&mut self, query: &Query) {
-        query.fields.iter().for_each(|it| self.is_read[it.slot] = true);
+        query.fields.iter().for_each(|it| self.column(it));
         self.plan(&query.plan);
     }
 
@@ -192,7 +208,7 @@ impl Usage {
         for expr in exprs {
             self.has_effects |= expr.is_volatile();
             expr.walk(&mut |part| match part {
-                Expr::Field(field) => self.is_read[field.slot] = true,
+                Expr::Field(field) => self.column(field),
                 Expr::Subquery(subquery, _) => self.subquery(subquery),
                 _ => {}
             });
@@ -211,7 +227,16 @@ impl Usage {
         }
     }
 
+    fn column(&mut self, field: &Arc<Field>) {
+        match &mut self.columns {
+            Some(columns) => columns.push(field.clone()),
+            None => self.is_read[field.slot] = true,
+        }
+    }
+
     fn slots(&mut self, slots: &[Slot]) {
-        slots.iter().for_each(|slot| self.is_read[*slot] = true);
+        if self.columns.is_none() {
+            slots.iter().for_each(|slot| self.is_read[*slot] = true);
+        }
     }
 }

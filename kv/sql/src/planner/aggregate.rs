@@ -130,13 +130,8 @@ impl Planner<'_> {
         );
         let scope = self.host(&call.name, &[Clause::Row])?;
         scope.clause = clause;
-        scope.aggregates.push(AggregateCall {
-            function,
-            arguments,
-            is_distinct: call.is_distinct,
-            order,
-            result: result.clone(),
-        });
+        let plain = AggregateCall::new(function, arguments, result.clone());
+        scope.aggregates.push(AggregateCall { is_distinct: call.is_distinct, order, ..plain });
         if is_converted { self.in_local_time(Expr::Field(result)) } else { Ok(Expr::Field(result)) }
     }
 }

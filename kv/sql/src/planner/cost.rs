@@ -8,6 +8,7 @@ use std::sync::Arc;
 use super::Environment;
 use super::peek::{Peek, share_within};
 use crate::catalog::{Column, Distribution, Statistics, Table};
+use crate::datum::Type;
 use crate::plan::{Bounds, Expr, Scan, TableRef, has_subquery};
 use crate::syntax::ast::Comparison;
 
@@ -50,6 +51,12 @@ pub(super) const PATTERN_SHARE: f64 = 0.1;
 /// The share of rows between two unknown values, or beyond the result of a subquery such as the latest time.
 const NARROW_SHARE: f64 = 0.02;
 
+/// The number of groups from which most rows of a store's response stand only for themselves.
+pub(super) const COMBINED_GROUPS_MAX: f64 = 5000.0;
+
+/// The number of rows that cost as much to send and to join as one that stands for a group.
+const ROWS_PER_GROUP: f64 = 4.0;
+
 /// A table counts as at least this large. A small one may have grown, and any plan is fast for it otherwise.
 const ROWS_MIN: u64 = 1000;
 
@@ -81,6 +88,18 @@ impl<'a> Estimator<'a> {
     /// Returns the number of different values of the column at a position.
     pub(super) fn distinct(&self, at: usize) -> f64 {
         self.distribution(at).map_or(self.rows(), |it| it.distinct)
+    }
+
+    /// Whether the stores would combine many rows of a scan into each group of some keys. A computed key is assumed to have
+    /// few values, as a day or a class has.
+    pub(super) fn combines_well(&self, scan: &Scan, keys: &[Expr]) -> bool {
+        let values = |key: &Expr| {
+            let column = if let Expr::Cast(text, Type::BYTES) = key { text } else { key };
+            let at = scan.source.columns().position(|it| column.as_slot() == Some(it));
+            at.map_or(1.0, |at| self.distinct(at))
+        };
+        let groups: f64 = keys.iter().map(values).product();
+        groups <= COMBINED_GROUPS_MAX.min(self.rows() / ROWS_PER_GROUP)
     }
 
     /// Returns the number of rows that have the most frequent value of a column, which may be null.
@@ -169,7 +188,7 @@ impl<'a> Estimator<'a> {
             // Of two joined columns, the one with fewer values has only values of the other.
             Bounds::Compare(Comparison::Eq, other) => distribution
                 .share_of_value()
-                .min(self.distribution_of(other).map_or(1.0, |it| 1.0 / it.distinct)),
+                .min(distinct_values(self.environment, other).map_or(1.0, |it| 1.0 / it)),
             Bounds::Among(..) => {
                 distribution.share_of_value() * bounds.points().unwrap_or(1) as f64
             }
@@ -198,12 +217,13 @@ impl<'a> Estimator<'a> {
         }
         Some(share)
     }
+}
 
-    fn distribution_of(&self, expr: &Expr) -> Option<&Distribution> {
-        let Expr::Field(field) = expr else { return None };
-        let (table, at) = field.origin.as_ref()?;
-        self.environment.statistics.get(&table.id)?.columns.get(&table.columns[*at].id)
-    }
+/// Returns the number of different values of a stored column.
+pub(super) fn distinct_values(environment: &Environment<'_>, column: &Expr) -> Option<f64> {
+    let Expr::Field(field) = column else { return None };
+    let (table, at) = field.origin.as_ref()?;
+    Some(environment.statistics.get(&table.id)?.columns.get(&table.columns[*at].id)?.distinct)
 }
 
 /// Whether bounds are a lower and an upper one.

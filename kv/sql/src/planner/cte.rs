@@ -210,7 +210,7 @@ impl Unplanned for Shared {
     }
 }
 
-/// Whether the rows of a plan come from groups, windows, a comparison of rows or a recursion.
+/// Whether a plan reads all rows of groups, windows, a comparison of rows or a recursion.
 fn combines_rows(plan: &Plan) -> bool {
     match plan {
         Plan::Unary(
@@ -222,7 +222,7 @@ fn combines_rows(plan: &Plan) -> bool {
         )
         | Plan::Set { operator: SetOperator::Intersect | SetOperator::Except, .. }
         | Plan::Recursive { .. } => true,
-        Plan::Unary(_, Operator::Hash(_)) | Plan::Join { .. } => false,
+        Plan::Unary(_, Operator::Hash(hash)) if hash.lookup.is_some() => false,
         _ => plan.inputs().any(combines_rows),
     }
 }

@@ -52,13 +52,8 @@ impl Planner<'_> {
     /// Returns a subquery for the number of rows of a join.
     fn total(&mut self, mut stages: Stages) -> Expr {
         let result = self.field("count", (Type::INT, Strength::default()));
-        let count = AggregateCall {
-            function: Aggregate::Count,
-            arguments: vec![Expr::Constant(1.into())],
-            is_distinct: false,
-            order: Vec::new(),
-            result: result.clone(),
-        };
+        let count =
+            AggregateCall::new(Aggregate::Count, vec![Expr::Constant(1.into())], result.clone());
         (stages.is_grouped, stages.aggregates, stages.outputs) = (true, vec![count], vec![result]);
         (stages.computed, stages.order) = (Vec::new(), Vec::new());
         let subquery = Subquery::new(stages.plan(&self.environment), Test::Scalar);

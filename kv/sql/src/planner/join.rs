@@ -3,12 +3,13 @@
 
 mod outer;
 mod rows;
+mod sides;
 
 use std::cmp::Reverse;
 use std::sync::Arc;
 
 use super::access::{self, Wanted};
-use super::order::{self, Member, Set, Source};
+use super::order::{self, Member, Order, Set, Source};
 use super::{Environment, equality, presort, simplify};
 use crate::plan::{
     Estimate, Expr, Field, Plan, Query, Scan, Slot, SortKey, TableRef, cannot_fail, listed_operand,
@@ -253,6 +254,31 @@ impl Join {
         self.relations.len() > 1 || self.conditions.iter().any(presort::is_costly)
     }
 
+    /// Takes its conditions, and finds the cheapest order of its relations. No relation counts as larger if the join may run
+    /// again, since that keeps its hash tables and repeats its outer side; nor if it locks.
+    fn take_ordered(
+        &mut self,
+        environment: &Environment<'_>,
+        owners: &Owners,
+        wanted: Wanted<'_>,
+        is_repeated: bool,
+    ) -> (Unchecked, Order) {
+        let conditions = std::mem::take(&mut self.conditions).into_iter();
+        let conditions = Unchecked::new(conditions.map(|it| (owners.of_condition(&it), it)));
+        let members =
+            if self.relations.len() > 1 { self.members(environment, owners) } else { Vec::new() };
+        let mut order =
+            order::cheapest(environment, &members, &conditions.left, wanted).unwrap_or_default();
+        if order.larger != 0 {
+            let of_conditions = conditions.left.iter().flat_map(|it| it.1.slots());
+            let is_correlated = of_conditions.chain(self.read_slots()).any(|it| !owners.has(it));
+            if is_repeated || is_correlated || self.tables().iter().any(|it| it.is_locking) {
+                order.larger = 0;
+            }
+        }
+        (conditions, order)
+    }
+
     /// Returns the plan, and whether its rows have the wanted order.
     pub(super) fn plan(
         mut self,
@@ -266,13 +292,9 @@ impl Join {
         }
         let wanted = self.wanted_of_first(wanted);
         let owners = Owners::of(&self);
-        let conditions = std::mem::take(&mut self.conditions).into_iter();
-        let mut conditions = Unchecked::new(conditions.map(|it| (owners.of_condition(&it), it)));
-        let members =
-            if self.relations.len() > 1 { self.members(environment, &owners) } else { Vec::new() };
-        let mut cheapest = order::cheapest(environment, &members, &conditions.left, wanted)
-            .unwrap_or_default()
-            .into_iter();
+        let (mut conditions, Order { members, larger }) =
+            self.take_ordered(environment, &owners, wanted, is_repeated);
+        let mut cheapest = members.into_iter();
         let mut pending: Vec<(Set, Set, Relation)> = Vec::new();
         for (at, relation) in self.relations.into_iter().enumerate() {
             pending.push((1 << at, owners.of_slots(relation.needs()), relation));
@@ -317,8 +339,11 @@ impl Join {
                     relation.plan(environment, usable, Wanted::default(), is_repeated).0
                 }
             };
+            let is_unordered =
+                if wanted.order.is_empty() { wanted.limit.is_none() } else { !is_ordered };
             plan = Some(match plan {
                 None => right,
+                Some(left) if larger & own != 0 && is_unordered => sides::swapped(left, right),
                 Some(left) => Plan::Join { left: Box::new(left), right: Box::new(right) },
             });
         }
@@ -388,6 +413,10 @@ impl Owners {
         if self.0.len() < RELATIONS_MAX { order::OUTER } else { 0 }
     }
 
+    fn has(&self, slot: Slot) -> bool {
+        self.0.iter().any(|it| it.contains(&slot))
+    }
+
     fn of_slots(&self, slots: Vec<Slot>) -> Set {
         let owner = |slot| self.0.iter().position(|it| it.contains(&slot));
         slots.into_iter().filter_map(owner).fold(0, |set, at| set | 1 << at)
@@ -399,8 +428,7 @@ impl Owners {
             true => (0..self.0.len()).fold(0, |set, at| set | 1 << at),
             false => {
                 let slots = condition.slots();
-                let is_correlated =
-                    slots.iter().any(|slot| !self.0.iter().any(|it| it.contains(slot)));
+                let is_correlated = slots.iter().any(|it| !self.has(*it));
                 self.of_slots(slots) | if is_correlated { self.outer() } else { 0 }
             }
         }

@@ -33,6 +33,18 @@ const STEPS_MAX: usize = 512;
 /// The factor by which a limit is assumed to need more rows than if the matching ones were spread evenly.
 const UNEVENNESS: f64 = 2.0;
 
+/// A relation is [larger](Order::larger) if it has this many rows, and this many times those before it.
+const LARGE_ROWS: f64 = 1000.0;
+const LARGER_FACTOR: f64 = 2.0;
+
+/// The result of the search.
+#[derive(Default)]
+pub(super) struct Order {
+    pub(super) members: Vec<Set>,
+    /// The members that would make a far larger hash table than the rows before them.
+    pub(super) larger: Set,
+}
+
 /// The first relations of a join.
 #[derive(Clone)]
 struct Prefix {
@@ -41,6 +53,7 @@ struct Prefix {
     joined: Set,
     /// The number of those that share no condition with the ones before.
     products: usize,
+    larger: Set,
     rows: f64,
     cost: f64,
 }
@@ -51,8 +64,9 @@ pub(super) fn cheapest(
     members: &[Member<'_>],
     conditions: &[(Set, Expr)],
     wanted: Wanted<'_>,
-) -> Option<Vec<Set>> {
-    (members.len() > 1).then(|| best(environment, members, conditions, wanted))?.map(|it| it.order)
+) -> Option<Order> {
+    let best = (members.len() > 1).then(|| best(environment, members, conditions, wanted))??;
+    Some(Order { members: best.order, larger: best.larger })
 }
 
 /// Estimates the members in that order.
@@ -176,10 +190,12 @@ impl<'a> Search<'a> {
             Step::new(self.environment, member, &usable, is_first)
         });
         let rows = (prefix.rows * step.fanout).max(1.0);
+        let is_larger = !is_first && step.rows >= LARGE_ROWS.max(LARGER_FACTOR * prefix.rows);
         Prefix {
             order: [&prefix.order[..], &[*own]].concat(),
             joined,
             products: prefix.products + usize::from(!is_first && before == 0),
+            larger: prefix.larger | if is_larger { *own } else { 0 },
             rows,
             cost: prefix.cost + step.cost(prefix.rows) + RETURNED_ROW * rows,
         }
@@ -188,7 +204,7 @@ impl<'a> Search<'a> {
 
 impl Prefix {
     fn empty(rows: f64) -> Prefix {
-        Prefix { order: Vec::new(), joined: OUTER, products: 0, rows, cost: 0.0 }
+        Prefix { order: Vec::new(), joined: OUTER, products: 0, larger: 0, rows, cost: 0.0 }
     }
 
     /// Of equal costs, the order as written comes first.
@@ -221,6 +237,6 @@ impl Prefix {
         let is_index_only = access::index_only(environment, &scan, &local).is_some();
         let cost = estimator.cost(&scan, is_index_only, || share * fanout);
         let cost = presort.map_or(cost, |it| it.cost(cost, rows)) + RETURNED_ROW * rows;
-        Some(Prefix { order: vec![*own], joined: OUTER | own, products: 0, rows, cost })
+        Some(Prefix { order: vec![*own], joined: OUTER | own, cost, ..Prefix::empty(rows) })
     }
 }

@@ -12,12 +12,13 @@ mod nested;
 use std::sync::Arc;
 
 use super::access::Wanted;
+use super::cost::Estimator;
 use super::join::Join;
 use super::rollup::group_fields;
 use super::{Environment, simplify};
 use crate::datum::Value;
 use crate::plan::{
-    AggregateCall, Expr, Field, Operator, Plan, Query, RollupKey, Slot, SortKey, WindowCall,
+    AggregateCall, Expr, Field, Operator, Plan, Query, RollupKey, Scan, Slot, SortKey, WindowCall,
     cannot_fail, has_subquery, slots_of,
 };
 
@@ -73,13 +74,18 @@ impl Slice {
 impl Stages {
     pub(super) fn plan(mut self, environment: &Environment<'_>) -> Query {
         let (kept, input) = (self.join.slots(), self.input(environment, Wanted::default()));
-        self.above(input, kept)
+        self.above(environment, input, kept)
     }
 
     /// Adds all later stages to its [input](Stages::input), which fills the slots in `kept`.
-    fn above(mut self, (plan, is_sorted): (Plan, bool), mut kept: Vec<Slot>) -> Query {
+    fn above(
+        mut self,
+        environment: &Environment<'_>,
+        (plan, is_sorted): (Plan, bool),
+        mut kept: Vec<Slot>,
+    ) -> Query {
         let late = self.take_late_columns();
-        let Stages { mut group, aggregates, windows, outputs, order, slice, .. } = self;
+        let Stages { mut group, mut aggregates, windows, outputs, order, slice, .. } = self;
         let locking = if self.skips_locked { Operator::SkipLocked } else { Operator::Lock };
         // A row of the result may depend on many stored rows.
         let is_combined = self.is_grouped || !windows.is_empty() || self.is_distinct;
@@ -99,12 +105,11 @@ impl Stages {
         }
         if self.is_grouped {
             let results: Vec<Slot> = aggregates.iter().map(|it| it.result.slot).collect();
-            plan = plan.then(Operator::Group {
-                keys: group,
-                aggregates,
-                kept: kept.clone(),
-                is_sorted,
+            plan.combine_early(&group, &mut aggregates, &|scan, keys| {
+                !is_sorted && combines_early(environment, scan, keys)
             });
+            let group = Operator::Group { keys: group, aggregates, kept: kept.clone(), is_sorted };
+            plan = plan.then(group);
             kept.extend(results);
         }
         plan = windowed(plan.filter(self.having), windows, &mut kept);
@@ -115,6 +120,10 @@ impl Stages {
             // The order may read columns that are not shown.
             kept.retain(|slot| order.iter().any(|it| it.expr.slots().contains(slot)));
             kept.extend(slots_of(&outputs));
+            let shown: Vec<_> = outputs.iter().cloned().map(Expr::Field).collect();
+            plan.combine_early(&shown, &mut [], &|scan, keys| {
+                combines_early(environment, scan, keys)
+            });
             plan = plan.then(Operator::Distinct { slots: slots_of(&outputs), kept });
         }
         let mut kept = [slots_of(&outputs), locked.clone()].concat();
@@ -177,6 +186,13 @@ impl Stages {
         let own = self.group.iter().chain(&self.having).chain(computed);
         own.chain(self.order.iter().map(|it| &it.expr)).chain(calls)
     }
+}
+
+/// Whether the stores should combine the rows of a scan before their joins. A lookup or a page has too few.
+fn combines_early(environment: &Environment<'_>, scan: &Scan, keys: &[Expr]) -> bool {
+    scan.is_constant()
+        && scan.expected.is_none()
+        && Estimator::of(environment, &scan.source).is_some_and(|it| it.combines_well(scan, keys))
 }
 
 /// Adds window functions to a plan, and their results to the slots that are `kept`.

@@ -197,14 +197,7 @@ impl Planner<'_> {
         let result = self.field(&field.name, (field.ty.clone(), field.strength));
         (stages.is_grouped, stages.group) = (true, vec![call("isnull", vec![column.clone()])?]);
         (stages.outputs, stages.order) = (vec![result.clone()], Vec::new());
-        let (function, arguments, order) = (Aggregate::Extreme(end), vec![column], Vec::new());
-        stages.aggregates.push(AggregateCall {
-            function,
-            arguments,
-            is_distinct: false,
-            order,
-            result,
-        });
+        stages.aggregates.push(AggregateCall::new(Aggregate::Extreme(end), vec![column], result));
         Ok(())
     }
 

@@ -33,6 +33,7 @@ mod scripts;
 mod shapes;
 mod show;
 mod spellings;
+mod star_joins;
 mod stored;
 
 use sql_testkit::cluster;

@@ -4,13 +4,14 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 
 use proto::Request;
-use sql::{Options, Session};
+use sql::{Instance, Options, Session};
 
 use crate::cluster::{Event, Stores, connect, execute, run};
 
 /// 1,000 users with three orders each, and a session whose reads are counted.
 pub(crate) struct Shop {
     session: Session,
+    pub(crate) server: Arc<Instance>,
     pub(crate) stores: Arc<Stores>,
     reads: Arc<AtomicUsize>,
 }
@@ -19,10 +20,11 @@ impl Shop {
     pub(crate) fn new(options: Options) -> Shop {
         let (stores, reads) = (Stores::new(1000), Arc::new(AtomicUsize::new(0)));
         let counter = reads.clone();
-        let mut session = connect(&stores.server(options, move |event| {
+        let server = stores.server(options, move |event| {
             counter.fetch_add(matches!(event, Event::Send(Request::TxnRead(_))).into(), Relaxed);
             true
-        }));
+        });
+        let mut session = connect(&server);
         let users: Vec<_> = (1..=1000).map(|id| format!("({id}, 'u{id}', {})", id % 10)).collect();
         let status = |id: usize| if id.is_multiple_of(20) { "new" } else { "paid" };
         let orders: Vec<_> = (1..=3000)
@@ -37,7 +39,7 @@ impl Shop {
         );
         execute(&mut stores.connect(), &script).unwrap();
         execute(&mut session, "ANALYZE TABLE users, orders").unwrap();
-        Shop { session, stores, reads }
+        Shop { session, server, stores, reads }
     }
 
     /// Returns the result of a query, its requests, and the pairs that scans have returned for it.

@@ -96,6 +96,7 @@ impl Conditions {
             lookup: None,
             has_finer_lookup: false,
             rows: 0,
+            comes_first: false,
         }
     }
 

@@ -8,7 +8,9 @@ use crate::plan::{Estimate, Expr, Scan, TableRef};
 use crate::planner::Environment;
 use crate::planner::access::{self, Wanted};
 use crate::planner::alternatives::equated;
-use crate::planner::cost::{COMPARED_ROW, Estimator, HASHED_ROW, RETURNED_ROW};
+use crate::planner::cost::{
+    COMPARED_ROW, Estimator, FETCHED_ROW, HASHED_ROW, RETURNED_ROW, distinct_values,
+};
 use crate::syntax::ast::Comparison;
 
 /// The number of rows that a derived table is assumed to have without an estimate.
@@ -33,6 +35,8 @@ pub(super) struct Step {
     filtered: Option<Cost>,
     /// The rows that each row so far finds.
     pub(super) fanout: f64,
+    /// The rows that satisfy its own conditions.
+    pub(super) rows: f64,
 }
 
 /// A cost that grows with the rows so far.
@@ -75,20 +79,21 @@ impl Step {
             let known = if let Source::Derived(known) = *source { known } else { None };
             let Estimate { rows, cost } =
                 known.unwrap_or(Estimate { rows: DERIVED_ROWS, cost: 0.0 });
-            let (whole, fanout) = (once(cost, rows), if has_key { 1.0 } else { rows });
-            return match has_key && known.is_some() {
-                true => Step {
-                    method: Cost { fixed: 0.0, each: DERIVED_LOOKUP },
-                    fallback: Some(whole),
-                    filtered: None,
-                    fanout,
-                },
-                false => Step { method: whole, fallback: None, filtered: None, fanout },
+            let whole = once(cost, rows);
+            let fanout = if has_key { partners(environment, rows, usable) } else { rows };
+            let (method, fallback) = match has_key && known.is_some() {
+                true => (
+                    Cost { fixed: 0.0, each: DERIVED_LOOKUP + FETCHED_ROW * (fanout - 1.0) },
+                    Some(whole),
+                ),
+                false => (whole, None),
             };
+            return Step { method, fallback, filtered: None, fanout, rows };
         };
         let local: Vec<&Expr> = usable.iter().filter(|it| it.0 == *own).map(|it| &it.1).collect();
         let all: Vec<&Expr> = usable.iter().map(|it| &it.1).collect();
         let rows = |conditions| estimator.rows() * access::share_of(&estimator, table, conditions);
+        let own_rows = rows(&local);
         let (scan, _) = access::choose(environment, table, &all, Wanted::default());
         let is_index_only = access::index_only(environment, &scan, &all).is_some();
         // With a key for a hash table, no merge makes lookups.
@@ -96,12 +101,12 @@ impl Step {
         let method = match merged.flatten().filter(|it| !it.iter().all(Scan::is_constant)) {
             Some(scans) => Cost::linear(|runs| access::cost_of_merges(&estimator, &scans, runs)),
             None if scan.is_constant() => {
-                once(estimator.cost(&scan, is_index_only, || 1.0), rows(&local))
+                once(estimator.cost(&scan, is_index_only, || 1.0), own_rows)
             }
             None => Cost::linear(|runs| estimator.cost_of_lookups(&scan, is_index_only, runs)),
         };
         let fallback = (has_key && !scan.is_constant()).then(|| {
-            let whole = once(estimator.cost(&Scan::full(table, None), false, || 1.0), rows(&local));
+            let whole = once(estimator.cost(&Scan::full(table, None), false, || 1.0), own_rows);
             Cost { fixed: 2.0 * whole.fixed, ..whole }
         });
         let fanout = rows(&all) * dependence(&estimator, table, usable);
@@ -113,7 +118,7 @@ impl Step {
             fixed: estimator.cost(&scan, false, || 1.0),
             each: HASHED_ROW * (1.0 + fanout),
         });
-        Step { method, fallback, filtered, fanout }
+        Step { method, fallback, filtered, fanout, rows: own_rows }
     }
 
     /// Returns its cost after a number of rows.
@@ -122,6 +127,20 @@ impl Step {
             self.fallback.into_iter().chain(self.filtered.filter(|_| rows <= FILTERING_ROWS_MAX));
         others.fold(self.method.of(rows), |least, it| least.min(it.of(rows)))
     }
+}
+
+/// Returns the rows of a derived table that one row finds by some equalities: one, unless it has more rows than their columns
+/// have values.
+fn partners(environment: &Environment<'_>, rows: f64, usable: &[Condition<'_>]) -> f64 {
+    let values = |(_, condition): &Condition<'_>| match condition {
+        Expr::Compare(Comparison::Eq, pair) => pair
+            .iter()
+            .filter_map(|it| distinct_values(environment, it))
+            .reduce(f64::max)
+            .unwrap_or(rows),
+        _ => 1.0,
+    };
+    (rows / usable.iter().map(values).product::<f64>().max(1.0)).max(1.0)
 }
 
 /// Equalities between the columns of a table and those of one other.

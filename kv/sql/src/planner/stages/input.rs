@@ -7,7 +7,7 @@ use crate::function::aggregate::Aggregate;
 use crate::plan::{AggregateCall, Expr, Operator, Plan, Scan, Slot, SortKey, slots_of};
 use crate::planner::Environment;
 use crate::planner::access::{Representatives, Wanted, share_of};
-use crate::planner::cost::Estimator;
+use crate::planner::cost::{COMBINED_GROUPS_MAX, Estimator};
 use crate::planner::join::{First, Join, Relation};
 use crate::planner::operand::call;
 use crate::syntax::ast::SetOperator;
@@ -17,9 +17,6 @@ const EXTREMES_MAX: usize = 16;
 
 /// Maximum share of a table's rows that the server sorts, so that the stores need not read the others.
 const TIES_SHARE_MAX: f64 = 0.125;
-
-/// The number of groups from which most rows of a store's response stand only for themselves.
-const COMBINED_GROUPS_MAX: f64 = 5000.0;
 
 impl Stages {
     /// Plans the join, and clears the order if the result will have it anyway. Returns whether the rows of each group
@@ -86,10 +83,8 @@ impl Stages {
 
     /// Whether its result can change if a row of the join is repeated.
     fn counts_repeats(&self) -> bool {
-        let counts =
-            |it: &AggregateCall| !it.is_distinct && !matches!(it.function, Aggregate::Extreme(_));
         let is_visible = match self.is_grouped {
-            true => self.aggregates.iter().any(counts),
+            true => self.aggregates.iter().any(AggregateCall::counts_repeats),
             false => !self.windows.is_empty() || !self.is_distinct && self.slice.end() != Some(1),
         };
         is_visible || self.is_volatile()

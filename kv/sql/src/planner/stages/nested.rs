@@ -161,7 +161,7 @@ impl Unplanned for Stages {
         let input = self.input(environment, wanted);
         // If no key has the wanted order, the consumer sorts.
         let is_ordered = !is_sorted || std::mem::take(&mut self.order).is_empty();
-        (self.above(input, kept).plan, is_ordered)
+        (self.above(environment, input, kept).plan, is_ordered)
     }
 
     fn ignore_order(&mut self) {
