@@ -2,8 +2,8 @@
 
 use std::fmt::Write;
 
-use chrono::Datelike;
 use chrono::format::{Parsed, StrftimeItems, parse_and_remainder};
+use chrono::{Datelike, Timelike};
 
 use super::ok;
 use super::text::check_size;
@@ -69,7 +69,7 @@ pub(super) fn format(value: &Value, pattern: &str) -> Result<Value> {
     else {
         return ok(Value::Null);
     };
-    let mut text = String::new();
+    let mut text = String::with_capacity(32);
     for piece in pieces(pattern) {
         match piece {
             Piece::Specifier('Y') if is_zero => write!(text, "0000"),
@@ -78,6 +78,13 @@ pub(super) fn format(value: &Value, pattern: &str) -> Result<Value> {
             Piece::Specifier('u') => write!(text, "{:02}", week(moment.date(), 1).1),
             Piece::Specifier('V') => write!(text, "{:02}", week(moment.date(), WEEK_FROM_ONE).1),
             Piece::Specifier('X') => write!(text, "{:04}", week(moment.date(), WEEK_FROM_ONE).0),
+            // Reports group by these, and `strftime` would parse a pattern for each.
+            Piece::Literal(letter) => text.write_char(letter),
+            Piece::Specifier('Y') => write!(text, "{:04}", moment.year()),
+            Piece::Specifier('m') => write!(text, "{:02}", moment.month()),
+            Piece::Specifier('d') => write!(text, "{:02}", moment.day()),
+            Piece::Specifier('H') => write!(text, "{:02}", moment.hour()),
+            Piece::Specifier('i') => write!(text, "{:02}", moment.minute()),
             _ => write!(text, "{}", moment.format(&piece.to_strftime()?)),
         }
         .expect("the specifier is valid");
