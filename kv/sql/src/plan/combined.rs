@@ -1,4 +1,4 @@
-//! Partial aggregates below joins and `WITH ROLLUP`: [`Plan::combine_early`].
+//! Partial aggregates that are finer than the groups of a query: [`Plan::combine_early`].
 //!
 //! Rows of the first table that agree in all that the later operators read find the same partners, and end in the same groups.
 //! So the stores combine them, and one row passes through the joins for all:
@@ -9,6 +9,8 @@
 //!  stores   orders by product -> its first order, the sum of total, the number of orders
 //!  server   join -> groups by kind: adds that sum, and the weight once for each order
 //! ```
+//!
+//! The same serves the totals of `WITH ROLLUP`, and `COUNT(DISTINCT x)` beside other aggregates, whose `x` joins the keys.
 
 use expr::program::Fold;
 
@@ -27,7 +29,7 @@ struct Evaluated {
 }
 
 impl Plan {
-    /// Lets the stores combine the rows with which it begins, if it has joins or totals, and a group or `DISTINCT` follows.
+    /// Lets the stores combine the rows with which it begins, for a group or a `DISTINCT` that they cannot [form](pushed) whole.
     /// Marks the calls that then have to be [weighted](AggregateCall::is_weighted).
     pub(crate) fn combine_early(
         &mut self,
@@ -35,7 +37,7 @@ impl Plan {
         calls: &mut [AggregateCall],
         is_worth: IsWorth<'_>,
     ) -> Option<()> {
-        if !self.multiplies_rows() {
+        if !self.multiplies_rows() && pushed::can_form(calls) {
             return None;
         }
         let mut above = Evaluated { keys: keys.to_vec(), calls: calls.to_vec() };

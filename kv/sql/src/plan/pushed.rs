@@ -75,6 +75,11 @@ fn filter(scan: &mut Scan, conditions: &[Expr]) {
     }
 }
 
+/// Whether the stores can combine the rows of a scan by the keys of its groups alone, or by those and distinct arguments.
+pub(super) fn can_form(calls: &[AggregateCall]) -> bool {
+    calls.iter().all(|it| fold(it).is_some()) || distinct_arguments(calls).is_some()
+}
+
 /// Whether the stores can check a condition once its subqueries have run, unless those have too many rows.
 fn becomes_pushable(condition: &Expr) -> bool {
     let mut resolve = |leaf: &Expr| match leaf {

@@ -48,6 +48,10 @@ fn the_stores_combine_the_rows_of_a_table_before_its_joins() {
             "SELECT amount, COUNT(*) FROM sales GROUP BY amount WITH ROLLUP",
             "1 | 4000\n2 | 4000\nNULL | 8000",
         ),
+        (
+            "SELECT COUNT(DISTINCT product), SUM(day), GROUP_CONCAT(DISTINCT amount) FROM sales",
+            "40 | 404000 | 1,2",
+        ),
         ("SELECT DISTINCT kind FROM $ ORDER BY 1", "cake\ntea"),
         // Each sale finds up to ten products, or none.
         (
