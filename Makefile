@@ -245,6 +245,7 @@ bench-redis-crowds: redis-release ## the rates of 48 and of 2,400 clients that c
 # The SQL server.
 .PHONY: test-sql test-sql-interop test-sql-programs test-sql-differential sqllogictest faults-sql
 .PHONY: bench-sql bench-sql-apps bench-sql-cold bench-sql-cost bench-sql-index bench-sql-large bench-sql-orm
+.PHONY: bench-sql-reports
 PYTHON ?= python3
 SQL_PYTHON = PYTHONPATH=kv/sql/tests/interop:kv/bench/kit $(PYTHON) -B
 
@@ -283,6 +284,9 @@ bench-sql-apps: sql-release ## queries of ORMs, and sessions on the same rows, b
 
 bench-sql-orm: sql-release ## CPU for the wide text statements of ORMs, beside one MariaDB (THREADS=16 RUNS=3 TIME=10)
 	BIN=target/release $(SQL_PYTHON) kv/sql/bench/orm.py
+
+bench-sql-reports: sql-release ## CPU for reports that join a large table with small ones, beside one MariaDB (ROWS=300000 RUNS=3)
+	BIN=target/release $(SQL_PYTHON) kv/sql/bench/reports.py
 
 bench-sql-cold: sql-release ## statements whose rows are on the disk, beside one MariaDB (ENGINE=bitcask ROWS=300000 RUNS=7)
 	BIN=target/release $(SQL_PYTHON) kv/sql/bench/cold.py

@@ -122,6 +122,7 @@ pub const ALL: &[Suite] = &[
         "CPU for the statements of ORMs beside MariaDB",
         &[("RUNS", "1"), ("TIME", "2")],
     ),
+    suite("sql-reports", "CPU for reports with joins beside MariaDB", &[("ROWS", "50000")]),
     suite("sql-index", "Building an index under writes", &[("ROWS", "100000")]),
     suite("sql-large", "Large transactions and cancelled statements", &[("ROWS", "100000")]),
 ];
