@@ -25,6 +25,8 @@ TABLES = [
 QUERIES = {
     "totals by a column of a joined table": "SELECT kind, COUNT(*), SUM(amount), SUM(weight) "
     "FROM sales JOIN products p ON p.id = product GROUP BY kind",
+    "totals for each row of a small table": "SELECT h.id, COUNT(s.id), SUM(amount) "
+    "FROM shops h LEFT JOIN sales s ON shop = h.id GROUP BY h.id",
     "totals of one year": "SELECT d.day, SUM(amount) FROM sales s JOIN days d ON d.id = s.day WHERE year = 2025 "
     "GROUP BY d.day",
     "filters on three joined tables": "SELECT s.id FROM sales s JOIN days d ON d.id = s.day "

@@ -8,6 +8,7 @@ mod buckets;
 mod hash_table;
 mod memory;
 mod paged;
+mod partials;
 mod profile;
 mod random;
 mod rows;
@@ -56,12 +57,12 @@ use crate::catalog::References;
 use crate::codec::key;
 use crate::datum::{Value, Zone};
 use crate::error::{Error, Result, error};
-use crate::function::aggregate::Partial;
 use crate::mode::SqlMode;
 use crate::plan::{Expr, Plan, Scan, Slot, SortKey, lookups_in};
 use crate::store::{Interrupt, NamedLocks, Store, Txn};
 pub(crate) use foreign_keys::{is_new_reference, orphan, parent_key};
 use memory::Reservation;
+use partials::Partials;
 
 pub(crate) use write::Changes;
 
@@ -73,9 +74,6 @@ const ACCOUNTED_BYTES: usize = 256;
 
 /// Takes the row that is in the slots. Returns whether it wants more.
 type Consumer<'c, 'a> = &'c mut dyn FnMut(&mut Executor<'a>) -> Result<bool>;
-
-/// The partial aggregates of the rows for which one stands, if a store has combined some.
-type Partials = Option<Rc<[Partial]>>;
 
 /// Resources available to a statement.
 #[derive(Clone, Copy)]
@@ -120,7 +118,7 @@ pub(crate) struct Executor<'a> {
     parameters: &'a [Value],
     /// Reused buffer for the key of a hash probe.
     key_buffer: Vec<u8>,
-    /// Those of the present row.
+    /// The partial aggregates of the rows for which the present one stands.
     partials: Partials,
     /// `Some` under `EXPLAIN ANALYZE`.
     profile: Option<profile::Profile>,

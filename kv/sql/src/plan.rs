@@ -174,6 +174,8 @@ pub(crate) struct Hash {
     pub(crate) rows: usize,
     /// Whether it is built before the outer side of its join begins, so that its keys filter all of that.
     pub(crate) comes_first: bool,
+    /// The number of partial results that a row of its input has if it [stands for several](combined).
+    pub(crate) partials: usize,
 }
 
 /// A table in a statement. Its columns have consecutive slots, and the key of the row has the next one.

@@ -1,7 +1,7 @@
 //! `GROUP BY`. Groups are produced in the order of their keys, or in that of a sorted input.
 
 use super::aggregates::Groups;
-use super::{Consumer, Executor, Partials};
+use super::{Consumer, Executor, partials};
 use crate::datum::Value;
 use crate::error::Result;
 use crate::plan::{AggregateCall, Expr, Plan, Slot, lookups_in};
@@ -26,8 +26,9 @@ impl<'a> Executor<'a> {
                 Some(number) => number,
                 None if groups.is_full() => {
                     let mut row = executor.save(kept);
-                    let partials = partials.iter().flat_map(|it| it.iter().cloned());
-                    row.extend(partials.flat_map(|(count, it)| [count.into(), it]));
+                    row.extend(
+                        partials.iter().flat_map(|_| partials::to_values(&partials, calls.len())),
+                    );
                     return later.add(key.clone(), row);
                 }
                 None => groups.begin(&key, executor.values(kept))?,
@@ -55,7 +56,7 @@ impl<'a> Executor<'a> {
                     {
                         self.step()?;
                         self.restore(kept, &row);
-                        single.add(self, 0, partials_in(&row[kept.len()..]))?;
+                        single.add(self, 0, partials::from_values(&row[kept.len()..]))?;
                         next = later.next().transpose()?;
                     }
                     self.finish_single(single)?;
@@ -109,10 +110,4 @@ impl<'a> Executor<'a> {
 
 fn evaluated<'p>(keys: &'p [Expr], calls: &'p [AggregateCall]) -> impl Iterator<Item = &'p Expr> {
     keys.iter().chain(calls.iter().flat_map(AggregateCall::exprs))
-}
-
-fn partials_in(values: &[Value]) -> Partials {
-    let pairs = values.as_chunks().0.iter();
-    let partials = pairs.map(|[count, value]| (count.to_int() as u64, value.clone()));
-    (!values.is_empty()).then(|| partials.collect())
 }

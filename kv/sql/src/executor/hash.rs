@@ -4,7 +4,7 @@ use std::ptr;
 use std::rc::Rc;
 
 use super::hash_table::{HashTable, Size};
-use super::{Consumer, Executor};
+use super::{Consumer, Executor, partials};
 use crate::error::{Kind, Result};
 use crate::plan::{Hash, Operator, Plan};
 
@@ -55,8 +55,11 @@ impl<'a> Executor<'a> {
         let mut rows = rows.into_iter().flatten().peekable();
         table.note_probe(rows.peek().is_some());
         self.each(rows, |executor, row| {
-            executor.restore(&table.slots, &row?);
-            consume(executor)
+            let row = row?;
+            executor.restore(&table.slots, &row);
+            executor.partials = partials::from_values(&row[table.slots.len()..]);
+            // A filter may have dropped the row, and nothing has taken them then.
+            consume(executor).inspect(|_| executor.partials = None)
         })
     }
 
@@ -149,7 +152,13 @@ impl<'a> Executor<'a> {
     fn build_for(&mut self, input: &Plan, hash: &Hash, size: Size) -> Result<Rc<HashTable>> {
         self.end_rehearsal()?;
         let keys = (&hash.build[..], hash.strict);
-        let table = self.build(input, keys, self.read_among(&hash.kept), &hash.outer, size);
+        let table = self.build(
+            input,
+            keys,
+            (self.read_among(&hash.kept), hash.partials),
+            &hash.outer,
+            size,
+        );
         if hash.outer.is_empty() {
             self.release_tables(input);
         }

@@ -9,10 +9,10 @@ use std::cmp::Ordering;
 use std::ptr;
 use std::rc::Rc;
 
-use super::Executor;
 use super::buckets::{self, Buckets};
 use super::memory::Reservation;
 use super::sorter::Sorter;
+use super::{Executor, partials};
 use crate::codec::key;
 use crate::datum::Value;
 use crate::error::Result;
@@ -107,7 +107,7 @@ impl HashTable {
     /// Moves the rows in memory to a sorter for [`Buckets`].
     fn move_to(&mut self, sorter: &mut Sorter) -> Result<()> {
         self.memory = self.memory.sibling();
-        let chains = std::mem::replace(&mut self.rows, Chains::new(self.slots.len()));
+        let chains = std::mem::replace(&mut self.rows, Chains::new(0));
         chains.by_key().try_for_each(|(key, mut rows)| {
             rows.try_for_each(|row| sorter.add(buckets::sort_key(key), row.to_vec()))
         })
@@ -146,18 +146,18 @@ impl Executor<'_> {
         self.tables.get(&ptr::from_ref(plan)).filter(|it| it.outer == self.save(outer)).cloned()
     }
 
-    /// Reads and caches the values of some slots in the rows of a plan.
+    /// Reads and caches the values of some slots in the rows of a plan, each followed by a number of [partial results](partials).
     pub(super) fn build(
         &mut self,
         plan: &Plan,
         keys: KeyExprs<'_>,
-        slots: Vec<Slot>,
+        (slots, partials): (Vec<Slot>, usize),
         outer: &[Slot],
         size: Size,
     ) -> Result<Rc<HashTable>> {
         self.tables.remove(&ptr::from_ref(plan));
         let mut table = HashTable {
-            rows: Chains::new(slots.len()),
+            rows: Chains::new(slots.len() + 2 * partials),
             file: None,
             len: 0,
             slots,
@@ -173,6 +173,7 @@ impl Executor<'_> {
         let mut buffer = Vec::new();
         let (Size::InMemory(count_max) | Size::AtMost(count_max)) = size;
         let ended = self.run_ahead(plan, &[], &lookups_in(keys.0), &mut |executor| {
+            let combined = executor.partials.take();
             let key = executor.hash_key_of(keys, &mut buffer)?;
             let spills = match size {
                 Size::AtMost(_) => table.memory.is_beyond(MEMORY_SHARE),
@@ -181,7 +182,7 @@ impl Executor<'_> {
             if spills {
                 table.move_to(sorter.insert(executor.sorter(None)))?;
             }
-            let row = executor.values(&table.slots);
+            let row = executor.values(&table.slots).chain(partials::to_values(&combined, partials));
             match &mut sorter {
                 Some(sorter) => sorter.add(buckets::sort_key(key), row.collect())?,
                 None => {

@@ -79,7 +79,7 @@ impl Executor<'_> {
             Test::Any(_) | Test::Rows => Size::ANY,
         };
         let table =
-            self.build(&query.plan, (&keys, keys.len()), slots_of(&query.fields), outer, size);
+            self.build(&query.plan, (&keys, keys.len()), (slots_of(&query.fields), 0), outer, size);
         if !self.is_rehearsing && table.as_ref().is_err_and(|it| it.kind == Kind::OutOfMemory) {
             self.too_large.entry(&query.plan).or_default();
         }

@@ -1,6 +1,6 @@
 //! Partial aggregates that are finer than the groups of a query: [`Plan::combine_early`].
 //!
-//! Rows of the first table that agree in all that the later operators read find the same partners, and end in the same groups.
+//! Rows of a table that agree in all that the later operators read find the same partners, and end in the same groups.
 //! So the stores combine them, and one row passes through the joins for all:
 //!
 //! ```text
@@ -22,40 +22,34 @@ use crate::function::aggregate::Aggregate;
 /// Maximum number of nodes in the expressions that have passed a projection. Nested ones could multiply them.
 const NODES_MAX: usize = 1024;
 
+/// The factor by which combined rows make a hash table cheaper.
+const HASH_SAVING: usize = 3;
+
 /// The expressions that the operators above a plan evaluate for each of its rows.
-struct Evaluated {
+#[derive(Clone)]
+struct Evaluated<'a> {
     keys: Vec<Expr>,
     calls: Vec<AggregateCall>,
+    is_worth: IsWorth<'a>,
 }
 
+/// Whether each call is [weighted](AggregateCall::is_weighted), once the stores combine the rows of a table.
+type Weights = Vec<bool>;
+
 impl Plan {
-    /// Lets the stores combine the rows with which it begins, for a group or a `DISTINCT` that they cannot [form](pushed) whole.
-    /// Marks the calls that then have to be [weighted](AggregateCall::is_weighted).
+    /// Lets the stores combine the rows of one of its tables, for a group or a `DISTINCT` that they cannot [form](pushed) whole.
+    /// Marks the calls that then have to be weighted.
     pub(crate) fn combine_early(
         &mut self,
         keys: &[Expr],
         calls: &mut [AggregateCall],
         is_worth: IsWorth<'_>,
-    ) -> Option<()> {
-        if !self.multiplies_rows() && pushed::can_form(calls) {
-            return None;
+    ) {
+        if self.multiplies_rows() || !pushed::can_form(calls) {
+            let above = Evaluated { keys: keys.to_vec(), calls: calls.to_vec(), is_worth };
+            let weights = above.descend(self).unwrap_or_default();
+            calls.iter_mut().zip(weights).for_each(|(call, it)| call.is_weighted = it);
         }
-        let mut above = Evaluated { keys: keys.to_vec(), calls: calls.to_vec() };
-        let first = above.descend(self)?;
-        let (own, mut keys) = (first.filled_slots(), Vec::new());
-        above.keys.iter().try_for_each(|it| add_parts(it, &own, &mut keys))?;
-        let folds: Vec<_> = above.calls.iter().map(|it| own_fold(it, &own)).collect();
-        for (call, _) in above.calls.iter().zip(&folds).filter(|it| it.1.is_none()) {
-            if !call.is_distinct && !call.function.merges(&call.arguments[0].ty()) {
-                return None;
-            }
-            call.exprs().try_for_each(|it| add_parts(it, &own, &mut keys))?;
-        }
-        calls.iter_mut().zip(&folds).for_each(|(call, fold)| call.is_weighted = fold.is_none());
-        let count = || (Fold::Count, Expr::Constant(1.into()));
-        let folds: Vec<_> = folds.into_iter().map(|it| it.unwrap_or_else(count)).collect();
-        pushed::group(first, &keys, &folds, is_worth);
-        Some(())
     }
 
     /// Whether it is a join or has totals, apart from its last projections.
@@ -67,16 +61,17 @@ impl Plan {
     }
 }
 
-impl Evaluated {
-    /// Passes the operators through which a row can stand for several, and returns their input.
-    fn descend<'p>(&mut self, plan: &'p mut Plan) -> Option<&'p mut Plan> {
+impl Evaluated<'_> {
+    /// Passes the operators through which a row can stand for several, and combines the first table that is worth it.
+    fn descend(mut self, plan: &mut Plan) -> Option<Weights> {
         if !plan.multiplies_rows() {
-            return Some(plan);
+            return self.combine(plan);
         }
         let input = match plan {
             Plan::Join { left, right } => {
-                self.keys.extend(right.read_columns()?);
-                left
+                let mut before = self.clone();
+                before.keys.extend(right.read_columns()?);
+                return before.descend(left).or_else(|| self.descend_inner(right));
             }
             Plan::Unary(input, Operator::Project(computed)) => {
                 self.inline(computed)?;
@@ -89,6 +84,36 @@ impl Evaluated {
             _ => return None,
         };
         self.descend(input)
+    }
+
+    /// The same for the inner side of a join, whose hash table then holds the combined rows.
+    fn descend_inner(mut self, plan: &mut Plan) -> Option<Weights> {
+        let Plan::Unary(input, operator) = plan else { return None };
+        self.keys.extend(operator.exprs().into_iter().cloned());
+        match operator {
+            Operator::Filter(_) | Operator::OrNulls(_) => self.descend_inner(input),
+            Operator::Hash(hash) if hash.outer.is_empty() => self.combine(input).inspect(|it| {
+                (hash.partials, hash.rows) = (it.len(), hash.rows / HASH_SAVING);
+            }),
+            _ => None,
+        }
+    }
+
+    /// Lets the stores combine the rows of a plan without joins.
+    fn combine(self, plan: &mut Plan) -> Option<Weights> {
+        let (own, mut keys) = (plan.filled_slots(), Vec::new());
+        self.keys.iter().try_for_each(|it| add_parts(it, &own, &mut keys))?;
+        let folds: Vec<_> = self.calls.iter().map(|it| own_fold(it, &own)).collect();
+        for (call, _) in self.calls.iter().zip(&folds).filter(|it| it.1.is_none()) {
+            if !call.is_distinct && !call.function.merges(&call.arguments[0].ty()) {
+                return None;
+            }
+            call.exprs().try_for_each(|it| add_parts(it, &own, &mut keys))?;
+        }
+        let weights = folds.iter().map(Option::is_none).collect();
+        let count = || (Fold::Count, Expr::Constant(1.into()));
+        let folds: Vec<_> = folds.into_iter().map(|it| it.unwrap_or_else(count)).collect();
+        pushed::group(plan, &keys, &folds, self.is_worth).then_some(weights)
     }
 
     /// Replaces the columns of a projection by their expressions.

@@ -43,12 +43,10 @@ pub(super) fn push(plan: &mut Plan, operator: &Operator) {
             }
         }
         (Operator::Group { keys, aggregates, .. }, plan) => {
-            match aggregates.iter().map(fold).collect::<Option<Vec<_>>>() {
-                Some(folds) => group(plan, keys, &folds, &|_, _| true),
-                None if let Some(arguments) = distinct_arguments(aggregates) => {
-                    group(plan, &[keys.clone(), arguments].concat(), &[], &|_, _| true);
-                }
-                None => {}
+            if let Some(folds) = aggregates.iter().map(fold).collect::<Option<Vec<_>>>() {
+                group(plan, keys, &folds, &|_, _| true);
+            } else if let Some(arguments) = distinct_arguments(aggregates) {
+                group(plan, &[keys.clone(), arguments].concat(), &[], &|_, _| true);
             }
         }
         _ => {}
@@ -94,42 +92,40 @@ fn becomes_pushable(condition: &Expr) -> bool {
     condition.rewrite(&mut resolve).is_some_and(|it| is_pushable(&it))
 }
 
-/// Lets the stores form the groups of each scan whose rows reach the end of a plan one by one.
-pub(super) fn group(plan: &mut Plan, keys: &[Expr], folds: &[(Fold, Expr)], is_worth: IsWorth<'_>) {
-    match plan {
+/// Lets the stores form the groups of each scan whose rows reach the end of a plan one by one. Returns whether there is any.
+pub(super) fn group(
+    plan: &mut Plan,
+    keys: &[Expr],
+    folds: &[(Fold, Expr)],
+    is_worth: IsWorth<'_>,
+) -> bool {
+    let scan = match plan {
         Plan::Set { operator: SetOperator::Union, left, right, .. } => {
-            [left, right].into_iter().for_each(|side| group(side, keys, folds, is_worth));
+            return [left, right].map(|side| group(side, keys, folds, is_worth)).contains(&true);
         }
         // It runs only for the first row of each group, so it must have no effects.
-        Plan::Unary(input, Operator::Project(computed))
-            if computed.iter().all(|it| is_pushable(&it.1)) =>
-        {
+        Plan::Unary(input, Operator::Project(computed)) => {
             let keys = keys.iter().map(|it| inlined(it, computed)).collect::<Option<Vec<_>>>();
             let folds = folds.iter().map(|(fold, it)| Some((*fold, inlined(it, computed)?)));
-            if let Some((keys, folds)) = keys.zip(folds.collect::<Option<Vec<_>>>()) {
-                group(input, &keys, &folds, is_worth);
-            }
+            return computed.iter().all(|it| is_pushable(&it.1))
+                && keys
+                    .zip(folds.collect::<Option<Vec<_>>>())
+                    .is_some_and(|(keys, folds)| group(input, &keys, &folds, is_worth));
         }
         // The stores cannot read the columns of an index entry, but they can count entries.
         Plan::Scan(scan) if scan.index.is_some() => {
-            if !scan.is_point_get()
-                && keys.is_empty()
-                && folds.iter().all(|it| it.1.slots().is_empty())
-                && is_worth(scan, keys)
-            {
-                scan.pushed.reduction = Some(Reduction::Groups(Vec::new(), folds.to_vec()));
-            }
+            let only_counts = keys.is_empty() && folds.iter().all(|it| it.1.slots().is_empty());
+            (only_counts && !scan.is_point_get()).then_some(scan)
         }
         plan => {
             let slots: Vec<Slot> = keys.iter().filter_map(Expr::as_slot).collect();
-            if let Some(scan) = whole_scan(plan).filter(|_| keys.iter().all(is_pushable))
-                && !scan.source.is_identified_by(&slots)
-                && is_worth(scan, keys)
-            {
-                scan.pushed.reduction = Some(Reduction::Groups(keys.to_vec(), folds.to_vec()));
-            }
+            whole_scan(plan)
+                .filter(|it| keys.iter().all(is_pushable) && !it.source.is_identified_by(&slots))
         }
-    }
+    };
+    let Some(scan) = scan.filter(|it| is_worth(it, keys)) else { return false };
+    scan.pushed.reduction = Some(Reduction::Groups(keys.to_vec(), folds.to_vec()));
+    true
 }
 
 /// Returns the scan of a plan that produces exactly the rows that the stores select.

@@ -53,6 +53,14 @@ fn the_stores_combine_the_rows_of_a_table_before_its_joins() {
             "40 | 404000 | 1,2",
         ),
         ("SELECT DISTINCT kind FROM $ ORDER BY 1", "cake\ntea"),
+        (
+            "SELECT COUNT(*), COUNT(s.id), SUM(amount), SUM(d.id) FROM days d LEFT JOIN sales s ON product = d.id",
+            "8060 | 8000 | 12000 | 168230",
+        ),
+        (
+            "SELECT COUNT(*), SUM(amount) FROM days d LEFT JOIN sales ON product = d.id AND amount < week",
+            "4773 | 6700",
+        ),
         // Each sale finds up to ten products, or none.
         (
             "SELECT COUNT(*), COUNT(p.id), SUM(amount) FROM sales LEFT JOIN products p ON p.id DIV 10 = product",
@@ -142,6 +150,7 @@ fn random_report(rng: &mut StdRng) -> String {
     let column = |rng: &mut StdRng| COLUMNS.choose(rng).unwrap().0;
     let filter =
         |rng: &mut StdRng| if rng.random_bool(0.4) { condition(rng, 0) } else { "TRUE".to_owned() };
+    let is_first = rng.random_ratio(2, 3);
     let mut from =
         pick(rng, &[&["big x", "big x", "(SELECT * FROM big UNION ALL SELECT * FROM small) x"]])
             .to_owned();
@@ -149,7 +158,11 @@ fn random_report(rng: &mut StdRng) -> String {
         let (own, local) = (column(rng), filter(rng).replace("x.", &format!("{name}.")));
         let other = pick(rng, &[&[own, own, own, "id", "s", "b"]]);
         let join = pick(rng, &[&["JOIN", "JOIN", "LEFT JOIN"]]);
-        from += &format!(" {join} small {name} ON [x.{own} = {name}.{other} AND {local}]");
+        let on = format!("ON [x.{own} = {name}.{other} AND {local}]");
+        from = match is_first || *name == "z" {
+            true => format!("{from} {join} small {name} {on}"),
+            false => format!("small y LEFT JOIN {from} {on}"),
+        };
     }
     let (key, filter) = (column(rng), filter(rng));
     let keys =

@@ -97,6 +97,7 @@ impl Conditions {
             has_finer_lookup: false,
             rows: 0,
             comes_first: false,
+            partials: 0,
         }
     }
 
