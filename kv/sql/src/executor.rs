@@ -283,7 +283,7 @@ impl<'a> Executor<'a> {
         Ok(true)
     }
 
-    /// Passes on the rows that `multiply` makes of the present one. Each stands for as many as that does.
+    /// Passes on the rows that `multiply` makes of the present one. Each of them gets its partial results.
     fn multiplying(
         &mut self,
         multiply: impl FnOnce(&mut Self, Consumer<'_, 'a>) -> Result<bool>,

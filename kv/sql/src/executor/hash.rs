@@ -58,7 +58,7 @@ impl<'a> Executor<'a> {
             let row = row?;
             executor.restore(&table.slots, &row);
             executor.partials = partials::from_values(&row[table.slots.len()..]);
-            // A filter may have dropped the row, and nothing has taken them then.
+            // If a filter drops the row, its partial results must not stay for the next one.
             consume(executor).inspect(|_| executor.partials = None)
         })
     }

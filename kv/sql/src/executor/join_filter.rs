@@ -19,7 +19,7 @@ use crate::syntax::ast::SetOperator;
 /// The filters of the running joins.
 #[derive(Default)]
 pub(super) struct JoinFilters {
-    /// Those of outer joins in the plan come first.
+    /// A stack, from which each join removes its own when it ends.
     filters: Vec<(*const Scan, Filter)>,
     /// The inputs of the hash operators whose joins have run. A join that runs again reads all rows, and keeps them.
     has_run: HashSet<*const Plan>,
@@ -47,7 +47,7 @@ impl JoinFilters {
 }
 
 impl Executor<'_> {
-    /// Calls `run` for a join, unless its table comes first and is empty. Passes the table that its outer rows can filter.
+    /// Calls `run` for a join, unless its table comes first and is empty. `run` gets the table that the outer rows can filter.
     pub(super) fn with_join_filters<'p>(
         &mut self,
         left: &Plan,

@@ -11,7 +11,7 @@ use super::{
 
 struct Usage {
     is_read: Vec<bool>,
-    /// The columns that expressions have read, if those are asked for.
+    /// `Some` if it collects the columns that are read, instead of marking their slots.
     columns: Option<Vec<Arc<Field>>>,
     /// Copies of an expression share their subqueries.
     visited: HashSet<*const Subquery>,
@@ -29,8 +29,7 @@ impl Plan {
         !(usage.has_effects || usage.has_locking_scan && self.expected().is_some())
     }
 
-    /// Returns the columns that its expressions read, among which are all that it takes from an outer row. `None` if it has
-    /// effects.
+    /// Returns the columns that its expressions read, including those of an outer row; `None` if it has effects.
     pub(super) fn read_columns(&self) -> Option<impl Iterator<Item = Expr> + use<>> {
         let mut usage = Usage { columns: Some(Vec::new()), ..Usage::new(0) };
         usage.plan(self);
