@@ -26,9 +26,9 @@ impl<'a> Executor<'a> {
                 Some(number) => number,
                 None if groups.is_full() => {
                     let mut row = executor.save(kept);
-                    row.extend(
-                        partials.iter().flat_map(|_| partials::to_values(&partials, calls.len())),
-                    );
+                    if partials.is_some() {
+                        row.extend(partials::to_values(&partials, calls.len()));
+                    }
                     return later.add(key.clone(), row);
                 }
                 None => groups.begin(&key, executor.values(kept))?,

@@ -39,11 +39,11 @@ impl<'a> Executor<'a> {
         hash: &Hash,
         consume: Consumer<'_, 'a>,
     ) -> Result<bool> {
-        let table = match (self.cached(input, &hash.outer), &hash.lookup) {
-            (Some(table), _) => table,
-            (None, None) => self.build_for(input, hash, Size::ANY)?,
-            (None, Some(lookup)) if self.is_rehearsing => return self.run(lookup, consume),
-            (None, Some(lookup)) => match self.build_if_cheaper(input, hash, lookup)? {
+        let table = match &hash.lookup {
+            None => self.table_for(input, hash)?,
+            Some(_) if let Some(table) = self.cached(input, &hash.outer) => table,
+            Some(lookup) if self.is_rehearsing => return self.run(lookup, consume),
+            Some(lookup) => match self.build_if_cheaper(input, hash, lookup)? {
                 Some(table) => table,
                 None => return self.look_up(input, lookup, consume),
             },

@@ -79,6 +79,11 @@ impl HashTable {
         chained(in_memory, self.file.as_ref().map(|it| Box::new(it.all())))
     }
 
+    /// Returns the values at a position in all rows; `None` if they cannot be read.
+    pub(super) fn column(&self, at: usize) -> Option<Vec<Value>> {
+        self.all().map(|row| row.ok()?.get(at).cloned()).collect()
+    }
+
     pub(super) fn note_probe(&self, has_found: bool) {
         self.misses.update(|it| Some(it? + if has_found { -1 } else { 1 }));
     }

@@ -63,9 +63,9 @@ impl Executor<'_> {
         }
         let (awaited, filterable) = (self.join_filters.filters.len(), self.filterable(left, right));
         let wants_more = run(self, filterable);
-        let is_known = |it: &(_, Filter)| matches!(it.1, Filter::Known(Some(_)));
+        // A filtered table has only the keys of this run.
         if let Some(Filterable(input, _)) = filterable
-            && self.join_filters.filters[awaited..].iter().any(is_known)
+            && self.join_filters.filters.len() > awaited
         {
             self.tables.remove(&ptr::from_ref(input));
         }
@@ -81,8 +81,9 @@ impl Executor<'_> {
     ) {
         for [key, probe] in plain_keys(hash) {
             for (scan, column) in origins(input, key) {
-                let condition = values_of(probe).and_then(|it| among(&column, it));
-                self.join_filters.filters.push((scan, Filter::Known(condition)));
+                if let Some(condition) = values_of(probe).and_then(|it| among(&column, it)) {
+                    self.join_filters.filters.push((scan, Filter::Known(Some(condition))));
+                }
             }
         }
     }
@@ -158,7 +159,7 @@ fn plain_keys(hash: &Hash) -> impl Iterator<Item = [Slot; 2]> {
 /// Returns the values of a slot in all rows of a table, unless they are too many.
 fn keys_of(table: &HashTable, slot: Slot) -> Option<Vec<Value>> {
     let at = table.slots.iter().position(|it| *it == slot).filter(|_| table.len <= ROWS_MAX)?;
-    table.all().map(|row| Some(row.ok()?[at].clone())).collect()
+    table.column(at)
 }
 
 /// Returns the scans that fill a slot, each with its column. Leaving out their rows with some values only removes those values

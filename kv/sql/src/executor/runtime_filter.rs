@@ -41,14 +41,15 @@ impl Executor<'_> {
     /// Returns an expression with the value of an uncorrelated subquery that has run, and has at most `rows_max` rows.
     fn resolved(&self, subquery: &Subquery, row: &[Expr], rows_max: usize) -> Option<Expr> {
         let table = self.cached(&subquery.query.plan, &[]).filter(|it| it.len <= rows_max)?;
-        let values = || table.all().map(|it| it.ok()?.first().cloned()).collect::<Option<Vec<_>>>();
         match (subquery.test, row) {
             (Test::Exists, _) => Some(Expr::Boolean(table.len > 0)),
             (Test::Scalar, _) if table.len <= 1 => {
-                let value: Value = values()?.pop().into();
+                let value: Value = table.column(0)?.pop().into();
                 (value.memory_bytes() <= BYTES_MAX).then_some(Expr::Constant(value))
             }
-            (Test::Any(Comparison::Eq), [column @ Expr::Field(_)]) => among(column, values()?),
+            (Test::Any(Comparison::Eq), [column @ Expr::Field(_)]) => {
+                among(column, table.column(0)?)
+            }
             _ => None,
         }
     }

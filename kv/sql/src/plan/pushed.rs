@@ -104,13 +104,14 @@ pub(super) fn group(
             return [left, right].map(|side| group(side, keys, folds, is_worth)).contains(&true);
         }
         // It runs only for the first row of each group, so it must have no effects.
-        Plan::Unary(input, Operator::Project(computed)) => {
+        Plan::Unary(input, Operator::Project(computed))
+            if computed.iter().all(|it| is_pushable(&it.1)) =>
+        {
             let keys = keys.iter().map(|it| inlined(it, computed)).collect::<Option<Vec<_>>>();
             let folds = folds.iter().map(|(fold, it)| Some((*fold, inlined(it, computed)?)));
-            return computed.iter().all(|it| is_pushable(&it.1))
-                && keys
-                    .zip(folds.collect::<Option<Vec<_>>>())
-                    .is_some_and(|(keys, folds)| group(input, &keys, &folds, is_worth));
+            return keys
+                .zip(folds.collect::<Option<Vec<_>>>())
+                .is_some_and(|(keys, folds)| group(input, &keys, &folds, is_worth));
         }
         // The stores cannot read the columns of an index entry, but they can count entries.
         Plan::Scan(scan) if scan.index.is_some() => {
