@@ -25,6 +25,7 @@ mod locks;
 mod routing;
 mod snapshot;
 
+mod deadline;
 mod lease;
 mod prewrite;
 mod reads;
@@ -45,6 +46,7 @@ use proto::txn::{Assertion, KeyError, LockInfo, Mutation, Op, Timestamp, Version
 
 use crate::client::Client;
 use crate::error::{Error, Result};
+use deadline::Span;
 use locks::KeepAlive;
 use reads::Reads;
 use release::Release;
@@ -102,6 +104,8 @@ pub struct Transaction {
     is_ordered_by_start: bool,
     /// See [`Transaction::extend_lease_only_if`].
     lease_condition: Option<(Bytes, Bytes)>,
+    /// See [`Transaction::commit_between`].
+    span: Option<Span>,
     /// The [clock](Cluster::clock) just before its start.
     begun: Option<Duration>,
     _versions: Option<crate::open_transactions::VersionHold>,

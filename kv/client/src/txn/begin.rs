@@ -108,6 +108,7 @@ impl Transactions {
             has_unremembered_locks: false,
             is_ordered_by_start: false,
             lease_condition: None,
+            span: None,
             begun,
             _versions: self.cluster.hold_versions(start_ts),
         }

@@ -7,7 +7,7 @@ use proto::txn::{
     CommitMode, ConflictReason, KeyError, Mutation, Prewrite, Response, Timestamp, Write,
 };
 
-use super::lease::HeldLease;
+use super::deadline::Deadline;
 use super::locks::{Patience, STEP_KEYS, validating};
 use super::prewrite::{PREWRITE_BYTES, Prewriter, Prewritten, parts};
 use super::reads::ReadSet;
@@ -46,7 +46,7 @@ impl Transaction {
         self.check_failure()?;
         self.check_unknown_locks(self.writes.keys())?;
         self.lock_refused(self.refused_among(self.writes.keys())).await?;
-        let lease = lease.map(|it| self.hold(it));
+        let deadline = self.take_deadline(lease);
         let (txns, start_ts) = (self.snapshot.txns().clone(), self.start_ts());
         // The prewrite detects conflicts on written keys; other reads are validated separately.
         let is_checked = |key: &Bytes| self.writes.get(key).is_some_and(|it| !it.is_locked);
@@ -72,15 +72,15 @@ impl Transaction {
                 None => Timestamp::default(),
             },
             // A region that would choose a later timestamp falls back to two phases.
-            max_commit_ts: lease.as_ref().map(|it| it.expiry),
+            max_commit_ts: deadline.last(),
             ..Prewrite::default()
         };
         let is_young = self.is_ordered_by_start && self.age().is_some_and(|age| age < YOUNG);
-        let now = (is_young && !self.has_left_snapshot()).then_some(start_ts);
+        let now = (is_young && !self.has_left_snapshot()).then(|| start_ts.max(deadline.after()));
         let phases = async {
             match txns.prewrite(&prewrite, mutations, now, self.lock_wait).await? {
                 Prewritten::Locked => {
-                    let second = txns.commit_primary(&prewrite.primary, start_ts, reads, lease);
+                    let second = txns.commit_primary(&prewrite.primary, start_ts, reads, deadline);
                     Box::pin(second).await.map(|commit_ts| (commit_ts, true))
                 }
                 Prewritten::At(commit_ts) => Ok((commit_ts, true)),
@@ -193,13 +193,13 @@ impl Transactions {
         primary: &Bytes,
         start_ts: Timestamp,
         reads: Option<ReadSet>,
-        mut lease: Option<HeldLease>,
+        mut deadline: Deadline,
     ) -> Result<Timestamp> {
         let mut patience = Patience::new(None);
         loop {
             let commit_ts = self.timestamp().await?;
-            if let Some(lease) = lease.as_mut().filter(|lease| lease.expiry < commit_ts) {
-                lease.renew(self.snapshot(commit_ts), start_ts).await?;
+            if !deadline.admits(self.snapshot(commit_ts), start_ts).await? {
+                continue;
             }
             if let Some(reads) = &reads {
                 patience.check(commit_ts)?;

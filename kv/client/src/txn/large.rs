@@ -171,9 +171,9 @@ impl LargeCommit {
         let (txns, start_ts) = (self.txn.snapshot.txns().clone(), self.txn.start_ts());
         let Some(primary) = self.txn.primary.clone() else { return Ok(start_ts) };
         let reads = self.txn.reads.take().and_then(|reads| reads.without(|_| false));
-        let lease = lease.map(|it| self.txn.hold(it));
+        let deadline = self.txn.take_deadline(lease);
         self.state = State::Undetermined;
-        let committed = txns.commit_primary(&primary, start_ts, reads, lease).await;
+        let committed = txns.commit_primary(&primary, start_ts, reads, deadline).await;
         self.state = match &committed {
             Ok(commit_ts) => State::Committed(*commit_ts),
             Err(Error::Undetermined { .. }) => State::Undetermined,
