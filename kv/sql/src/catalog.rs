@@ -11,6 +11,7 @@
 //!  "m_queue/" name             never has a value: the sessions that wait for that lease queue for its lock
 //!  "m_stats/" table id      -> its [`Statistics`] as MessagePack; they are ignored if they cannot be decoded
 //!  "m_stats"                -> timestamp of their last change
+//!  "m_writer"               -> the state of the write lease as JSON
 //! ```
 //!
 //! `tinykv restore` knows these keys too, and the fields of a table that name it and its keys.
@@ -42,6 +43,7 @@ pub(crate) use table::{Check, Column, Generated, Index, IndexState, Limits, Part
 pub(crate) use user::{AccountName, Level, Password, Privilege, User};
 
 pub(crate) const VERSION_KEY: Bytes = Bytes::from_static(b"m_version");
+pub(crate) const WRITER_KEY: Bytes = Bytes::from_static(b"m_writer");
 pub(crate) const OBJECT_PREFIX: &str = "m_object/";
 const TABLE_PREFIX: &str = "m_object/table/";
 

@@ -180,7 +180,7 @@ impl Instance {
     }
 
     /// Returns the figures of `SHOW STATUS`.
-    pub(crate) fn status(&self) -> [(&'static str, u64); 11] {
+    pub(crate) fn status(&self) -> [(&'static str, u64); 12] {
         let cache = &self.store.cache;
         [
             ("Uptime", self.started.elapsed().as_secs()),
@@ -193,6 +193,7 @@ impl Instance {
             ("Tinysql_temp_bytes", self.store.temp.used_bytes()),
             ("Tinysql_row_cache_bytes", cache.bytes() as u64),
             ("Tinysql_row_cache_hits", cache.counts.hits.get()),
+            ("Tinysql_row_cache_leased", cache.is_leased().into()),
             ("Tinysql_row_cache_misses", cache.counts.misses.get()),
         ]
     }

@@ -18,6 +18,7 @@ mod statistics;
 mod turns;
 mod txn;
 mod widths;
+mod write_lease;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -49,6 +50,7 @@ pub(crate) struct Store {
     runtime: Handle,
     schema: schema::Schema,
     pub(crate) cache: Arc<cache::RowCache>,
+    write_lease: Arc<write_lease::WriteLease>,
     counters: counter::Batches,
     stripes: Arc<guard::Stripes>,
     /// The keys that autocommit statements are writing.
@@ -64,8 +66,11 @@ pub(crate) struct Store {
 impl Store {
     pub(crate) fn new(cluster: Arc<dyn Cluster>, runtime: Handle) -> Store {
         let txns = Transactions::new(cluster.clone());
+        let cache = Arc::new(cache::RowCache::new(cluster.clone(), txns.clone()));
+        let lease = write_lease::WriteLease::new(cluster.clone(), txns.clone(), cache.clone());
         Store {
-            cache: Arc::new(cache::RowCache::new(cluster.clone(), txns.clone())),
+            cache,
+            write_lease: Arc::new(lease),
             cluster,
             txns,
             runtime,

@@ -9,7 +9,9 @@
 //!
 //! The cache returns exactly what the stores would, and relies on no clock. Each region has a [`Mirror`], which follows the
 //! [changes](proto::txn::changes) that its leader reports. One such request serves all reads of the region by all sessions that
-//! began before it, so a transaction needs one for each region instead of one for each read. Writers never wait for a cache.
+//! began before it, so a transaction needs one for each region instead of one for each read.
+//!
+//! The holder of the [write lease](super::write_lease) also skips that request, except for the keys of its [`own`] commits.
 //!
 //! A [`Budget`], and an [`account`] for each region, limit the work that is spent on copies which save nothing.
 
@@ -19,6 +21,8 @@ mod budget;
 mod contents;
 mod load;
 mod mirror;
+mod own;
+mod written;
 
 use std::collections::BTreeMap;
 use std::ops::{Bound, Range};
@@ -40,8 +44,10 @@ use budget::Budget;
 use contents::Unserved;
 pub(super) use contents::{CachedRead, Extent};
 use load::Load;
-use mirror::Mirror;
 pub(super) use mirror::Moment;
+use mirror::{Found, Mirror};
+use own::OwnWrites;
+pub(super) use own::{Exclusive, Writing};
 
 /// The keys that may be cached: those of tables.
 const TABLES: Range<Bytes> = Bytes::from_static(b"t")..Bytes::from_static(TEMPORARY_KEYS);
@@ -57,6 +63,9 @@ pub(crate) struct RowCache {
     bytes: Arc<AtomicUsize>,
     /// The number of refreshes that have begun.
     refreshes: AtomicU64,
+    /// The number of reads, [also by writers](RowCache::may_serve_writer), since [`RowCache::was_busy`].
+    reads: AtomicU64,
+    pub(super) own: OwnWrites,
     is_loading: AtomicBool,
     /// The hand of the clock algorithm: the key at which eviction continues.
     hand: Mutex<Bytes>,
@@ -70,11 +79,14 @@ pub(crate) struct Counts {
     refreshes: Counter,
     loads: Counter,
     drops: Counter,
+    pub(super) lease_waits: Counter,
 }
 
 /// The result of a read from the cache.
 pub(super) enum Lookup<T> {
     Hit(T),
+    /// It may be a hit at a new timestamp, if the write lease covers that.
+    Unconfirmed,
     /// It may be a hit after a [refresh](RowCache::refresh).
     Stale(Arc<Mirror>),
     Miss,
@@ -92,6 +104,8 @@ impl RowCache {
             mirrors: RwLock::default(),
             bytes: Arc::default(),
             refreshes: AtomicU64::new(0),
+            reads: AtomicU64::new(0),
+            own: OwnWrites::default(),
             is_loading: AtomicBool::new(false),
             hand: Mutex::default(),
             counts: Counts::default(),
@@ -112,18 +126,36 @@ impl RowCache {
         self.bytes.load(Ordering::Relaxed)
     }
 
+    /// Whether this server held the write lease at its last check.
+    pub(crate) fn is_leased(&self) -> bool {
+        self.own.lease().is_some()
+    }
+
+    /// Whether the reads since the last call, which was some milliseconds ago, are worth the write lease.
+    pub(super) fn was_busy(&self, elapsed_ms: u64) -> bool {
+        let rate = self.reads.swap(0, Ordering::Relaxed) * 1000 / elapsed_ms;
+        self.budget.get().is_some_and(|it| it.is_busy(rate))
+    }
+
     pub(crate) fn register(&self, registry: &mut Registry) {
-        let Counts { hits, misses, refreshes, loads, drops } = &self.counts;
+        let Counts { hits, misses, refreshes, loads, drops, lease_waits } = &self.counts;
         for (name, help, counter) in [
             ("hits", "Reads that the row cache has answered", hits),
             ("misses", "Reads that it has left to the stores", misses),
             ("refreshes", "Its requests for the changes of a region", refreshes),
             ("loads", "Blocks of rows that it has loaded", loads),
             ("drops", "Regions of which it has dropped all rows", drops),
+            (
+                "lease_waits",
+                "Commits that have had to end another server's write lease",
+                lease_waits,
+            ),
         ] {
             registry.register(name, help, counter.clone());
         }
         registry.register("bytes", "Its memory", ConstGauge::new(self.bytes() as u64));
+        let is_leased = ConstGauge::new(u64::from(self.is_leased()));
+        registry.register("leased", "1 while this server holds the write lease", is_leased);
     }
 
     /// Returns the moment for a read of the newest state.
@@ -131,19 +163,30 @@ impl RowCache {
         Moment::After(self.refreshes.load(Ordering::SeqCst))
     }
 
+    /// Whether a read of a writing statement may be a hit. That has a snapshot of its own, so it would need a refresh of its own
+    /// too, unless the write lease covers its keys.
+    pub(super) fn may_serve_writer(&self, read: &impl CachedRead, at: Moment) -> bool {
+        let is_written = || self.mirror_at(read.first()?).map(|it| it.lists(read));
+        let may_serve = self.own.vouch(read, at).is_some() && is_written() != Some(true);
+        self.reads.fetch_add((!may_serve).into(), Ordering::Relaxed);
+        may_serve
+    }
+
     pub(super) fn read<R: CachedRead>(self: &Arc<Self>, read: &R, at: Moment) -> Lookup<R::Output> {
         let (Some(budget), Some(first)) = (self.budget.get(), read.first()) else {
             return Lookup::Miss;
         };
+        self.reads.fetch_add(1, Ordering::Relaxed);
         let unserved = match self.mirror_at(first) {
             None => Unserved::absent(first),
-            Some(mirror) => match mirror.read(read, at) {
-                Ok(Some(output)) => {
+            Some(mirror) => match mirror.read(read, at, self.own.vouch(read, at)) {
+                Ok(Found::Hit(output)) => {
                     self.counts.hits.inc();
                     budget.note_hit();
                     return Lookup::Hit(output);
                 }
-                Ok(None) => return Lookup::Stale(mirror),
+                Ok(Found::Unconfirmed) => return Lookup::Unconfirmed,
+                Ok(Found::Stale) => return Lookup::Stale(mirror),
                 Err(unserved) => unserved,
             },
         };
@@ -164,7 +207,7 @@ impl RowCache {
     pub(super) async fn refresh(&self, mirror: &Arc<Mirror>, at: Moment) -> client::Result<()> {
         if let Some(turn) = mirror.await_turn(at).await {
             let number = self.refreshes.fetch_add(1, Ordering::SeqCst) + 1;
-            let (query, ts) = turn.query();
+            let (query, ts) = turn.query(self.own.lease().map(|it| it.checked));
             let answer = self.ask(&mirror.range.start, &query, ts).await;
             let changes = answer.unwrap_or_else(|error| {
                 mirror.outage.get_or_init(|| error);
@@ -177,6 +220,23 @@ impl RowCache {
             self.evict();
         }
         mirror.outage.get().cloned().map_or(Ok(()), Err)
+    }
+
+    /// Lists the sorted keys of a commit that has ended in their mirrors. Returns the number of refreshes that may have missed it.
+    fn note_written(&self, mut keys: &[Bytes]) -> u64 {
+        let refreshes = self.refreshes.load(Ordering::SeqCst);
+        while let [first, later @ ..] = keys {
+            keys = match self.mirror_at(Bound::Included(first)) {
+                Some(mirror) => {
+                    let (own, rest) =
+                        keys.split_at(keys.partition_point(|it| *it < mirror.range.end));
+                    mirror.note_written(own, refreshes);
+                    rest
+                }
+                None => later,
+            };
+        }
+        refreshes
     }
 
     /// Sends a query to the leader of a key. Returns `None` if the store does not tell the changes.

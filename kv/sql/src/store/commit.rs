@@ -11,14 +11,18 @@ use proto::txn::{Mutation, Op};
 use tokio::sync::oneshot;
 
 use super::buffer::{Buffer, Entry};
+use super::cache::Writing;
 use super::schema::Committing;
 use super::{Interrupt, Store};
 use crate::catalog::Table;
 use crate::codec::key;
-use crate::error::{Result, bail};
+use crate::error::{Kind, Result, bail};
 
 /// Memory of writes in bytes up to which they are committed at once.
 const SMALL_BYTES_MAX: usize = 2 << 20;
+
+/// Maximum number of keys of a commit that the row cache follows one by one.
+const LISTED_KEYS_MAX: usize = 256;
 
 /// Maximum number of keys of a batch.
 const BATCH_KEYS: usize = 4096;
@@ -89,12 +93,13 @@ impl Commit {
         match (self.is_small() && self.entry_locks == EntryLocks::None).then(|| self.lease(store)) {
             Some(Ok((lease, committing))) => {
                 self.inner.limit_lock_wait(self.lock_wait);
-                let commit = async move {
-                    let writes = self.writes.page(&mut all_keys(), false, usize::MAX)?;
-                    outcome_of(with_writes(self.inner, writes).commit_under(lease).await)
-                };
+                let writes = self.writes.page(&mut all_keys(), false, usize::MAX);
+                let admitted = writes.map(|it| admit_small(store, self.inner, it));
                 store.spawn(async move {
-                    let outcome = commit.await;
+                    let outcome = match admitted {
+                        Ok((inner, writing)) => end(writing, inner.commit_under(lease).await),
+                        Err(error) => Err(error),
+                    };
                     committing.into_iter().for_each(|it| it.end(&outcome));
                     drop(sender.send(outcome));
                 });
@@ -136,15 +141,16 @@ impl Commit {
                 (writes.keys().filter(needs_lock).cloned().collect(), inner.start_ts());
             interrupt.block_on(&store.runtime, inner.lock_keys(&keys, start_ts))??;
         }
-        let mut inner = with_writes(inner, writes);
+        let (mut inner, writing) = admit_small(store, inner, writes);
         interrupt.block_on(&store.runtime, inner.rewrite_locked_keys())??;
         // Not interruptible: the outcome would be unknown.
-        outcome_of(store.block_on(inner.commit_under(lease)))
+        end(writing, store.block_on(inner.commit_under(lease)))
     }
 
     fn run_large(self, store: &Store, lease: Option<Lease>) -> Result<()> {
-        let Commit { inner, writes, locks, entry_locks, interrupt, .. } = self;
+        let Commit { mut inner, writes, locks, entry_locks, interrupt, .. } = self;
         let start_ts = inner.start_ts();
+        let writing = (!writes.is_empty()).then(|| admit(store, &mut inner, || None));
         let (mut commit, mut batches) = (inner.into_large_commit(), Batches::new(writes, locks));
         commit.pipeline(BATCHES_AHEAD);
         let mut prewrite = || -> Result<()> {
@@ -163,7 +169,7 @@ impl Commit {
             // They may wait for locks, and the commit cannot be interrupted.
             Ok(interrupt.block_on(&store.runtime, commit.flush())??)
         };
-        let result = prewrite().and_then(|()| outcome_of(store.block_on(commit.commit(lease))));
+        let result = prewrite().and_then(|()| end(writing, store.block_on(commit.commit(lease))));
         let finished = finish(store, commit, batches);
         if result.is_ok() {
             // The next statement would meet the locks. The transaction is committed even if the wait is interrupted.
@@ -222,15 +228,41 @@ fn finish(store: &Store, mut commit: LargeCommit, mut batches: Batches) -> onesh
     finished
 }
 
-/// Hands the dirty entries to the client's transaction.
-fn with_writes(mut inner: Transaction, writes: BTreeMap<Bytes, Entry>) -> Transaction {
-    for (key, entry) in writes.into_iter().filter(|(_, it)| it.is_dirty) {
+/// Hands the dirty entries to the client's transaction, and [admits](admit) it if one of them is of a table.
+fn admit_small(
+    store: &Store,
+    mut inner: Transaction,
+    mut writes: BTreeMap<Bytes, Entry>,
+) -> (Transaction, Option<Writing>) {
+    writes.retain(|_, it| it.is_dirty);
+    let keys = || (writes.len() <= LISTED_KEYS_MAX).then(|| writes.keys().cloned().collect());
+    let is_of_table = writes.keys().any(|it| key::is_of_table(it));
+    let writing = is_of_table.then(|| admit(store, &mut inner, keys));
+    for (key, entry) in writes {
         match entry.value {
             Some(value) => inner.put(key, value),
             None => inner.delete(key),
         }
     }
-    inner
+    (inner, writing)
+}
+
+/// Makes a commit of some keys respect the [write lease](super::write_lease). `None` stands for any keys.
+fn admit(
+    store: &Store,
+    inner: &mut Transaction,
+    keys: impl FnOnce() -> Option<Vec<Bytes>>,
+) -> Writing {
+    store.write_lease.object().into_iter().for_each(|it| store.spawn(it));
+    store.write_lease.admit(inner, keys)
+}
+
+/// Returns the outcome of a commit, and tells the row cache.
+fn end<T>(writing: Option<Writing>, result: client::Result<T>) -> Result<()> {
+    let outcome = outcome_of(result);
+    let is_known = !outcome.as_ref().is_err_and(|it| it.kind == Kind::Undetermined);
+    writing.filter(|_| is_known).into_iter().for_each(Writing::end);
+    outcome
 }
 
 fn outcome_of<T>(result: client::Result<T>) -> Result<()> {

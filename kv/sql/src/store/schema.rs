@@ -25,7 +25,7 @@ use claim::Claim;
 pub(super) use claim::Committing;
 
 /// Duration of the schema lease in milliseconds. All servers of a cluster must have the same.
-const LEASE_MS: u64 = 200;
+pub(super) const LEASE_MS: u64 = 200;
 
 /// The cached catalog.
 #[derive(Default)]
@@ -60,7 +60,7 @@ impl Store {
         let renewal =
             (ts > leased.after_ms(LEASE_MS / 4)).then(|| self.schema.renewal.try_lock()).flatten();
         if renewal.is_some() || ts > leased.after_ms(LEASE_MS) {
-            self.catalog_at(ts).inspect(|_| self.revoke_other_claim())
+            self.catalog_at(ts).inspect(|_| self.tend_leases())
         } else {
             Ok(catalog)
         }
@@ -84,7 +84,7 @@ impl Store {
             let renewal = self.schema.renewal.try_lock();
             if renewal.is_some() || !self.is_confirmed_within(3) {
                 self.current_catalog()?;
-                self.revoke_other_claim();
+                self.tend_leases();
             }
         }
         Ok(self.unexpired_catalog())
@@ -111,9 +111,14 @@ impl Store {
     /// Returns the catalog as it is at a timestamp.
     pub(crate) fn catalog_at(&self, ts: Timestamp) -> Result<Arc<Catalog>> {
         let snapshot = self.txns.snapshot(ts);
-        let version = catalog::decode_counter(self.block_on(snapshot.get(catalog::VERSION_KEY))?)?;
+        let keys = [catalog::VERSION_KEY, catalog::WRITER_KEY];
+        let mut values = self.block_on(snapshot.batch_get(keys))?.into_iter();
+        let version = catalog::decode_counter(values.next().flatten())?;
+        self.write_lease.note(values.next().flatten(), ts);
         let mut catalog = self.cached_catalog();
         if catalog.version != version {
+            // A restore writes the rows of a new table without regard to the write lease.
+            self.cache.own.distrust(ts);
             catalog = Arc::new(self.read_catalog(&snapshot, version, &catalog)?);
         }
         let leased = self.schema.claim.of_another(&catalog).map_or(ts, |since| since.min(ts));
@@ -190,12 +195,15 @@ impl Store {
         Ok(added.map(|it| it.commit_ts.after_ms(LEASE_MS + 1)))
     }
 
-    /// Asks for leases again in the background, if another server has claimed them.
-    fn revoke_other_claim(&self) {
-        if let Some(revocation) =
-            self.schema.claim.revocation(&self.cached_catalog(), &self.cluster)
-        {
+    /// Asks for schema leases again if another server has claimed them, and tends the write lease. Both go on in the background.
+    fn tend_leases(&self) {
+        let catalog = self.cached_catalog();
+        if let Some(revocation) = self.schema.claim.revocation(&catalog, &self.cluster) {
             self.spawn(revocation);
+        }
+        // Servers of version 0.1.0 would not respect it.
+        if let Some(change) = catalog.lessee.and_then(|_| self.write_lease.tend()) {
+            self.spawn(change);
         }
     }
 }

@@ -18,10 +18,10 @@ type Hook = Box<dyn FnMut(&Request) -> bool + Send>;
 
 /// A server with a function that sees its requests, except those that the function itself causes. It loses a request by
 /// returning false.
-struct Hooked(Arc<Instance>, Arc<Mutex<Hook>>);
+pub(crate) struct Hooked(pub(crate) Arc<Instance>, Arc<Mutex<Hook>>);
 
 impl Hooked {
-    fn start(stores: &Arc<Stores>) -> Hooked {
+    pub(crate) fn start(stores: &Arc<Stores>) -> Hooked {
         let hook = Arc::new(Mutex::new(Box::new(|_: &Request| true) as Hook));
         let called = hook.clone();
         let server = stores.server(Options::default(), move |event| match event {
@@ -33,7 +33,7 @@ impl Hooked {
         Hooked(server, hook)
     }
 
-    fn set(&self, hook: impl FnMut(&Request) -> bool + Send + 'static) {
+    pub(crate) fn set(&self, hook: impl FnMut(&Request) -> bool + Send + 'static) {
         *self.1.lock() = Box::new(hook);
     }
 }
@@ -45,7 +45,7 @@ fn leases(stores: &Stores, session: &mut Session, statements: &str) -> u64 {
     (stores.now_ms() - start) / 200
 }
 
-fn prewrites(request: &Request, prefix: &str) -> bool {
+pub(crate) fn prewrites(request: &Request, prefix: &str) -> bool {
     matches!(request, Request::TxnWrite(Write::Prewrite(it)) if it.primary.starts_with(prefix.as_bytes()))
 }
 

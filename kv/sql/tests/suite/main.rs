@@ -35,5 +35,6 @@ mod show;
 mod spellings;
 mod star_joins;
 mod stored;
+mod write_lease;
 
 use sql_testkit::cluster;

@@ -14,14 +14,14 @@ use crate::plans::DEFINITION;
 use crate::pushdown::{insert, query};
 
 /// A server with a cache, which counts its reads from the stores.
-struct Cached {
-    server: Arc<Instance>,
-    session: Session,
+pub(crate) struct Cached {
+    pub(crate) server: Arc<Instance>,
+    pub(crate) session: Session,
     reads: Arc<AtomicUsize>,
 }
 
 impl Cached {
-    fn new(stores: &Arc<Stores>, bytes: usize) -> Cached {
+    pub(crate) fn new(stores: &Arc<Stores>, bytes: usize) -> Cached {
         let reads = Arc::new(AtomicUsize::new(0));
         let counted = reads.clone();
         let server = stores.server(Options::default(), move |event| {
@@ -34,7 +34,7 @@ impl Cached {
     }
 
     /// Returns the result of statements, and their reads.
-    fn run(&mut self, text: &str) -> (String, usize) {
+    pub(crate) fn run(&mut self, text: &str) -> (String, usize) {
         self.reads.store(0, Ordering::Relaxed);
         (run(&mut self.session, text), self.reads.load(Ordering::Relaxed))
     }
@@ -45,13 +45,13 @@ impl Cached {
     }
 }
 
-fn status(session: &mut Session, name: &str) -> usize {
+pub(crate) fn status(session: &mut Session, name: &str) -> usize {
     let row = run(session, &format!("SHOW STATUS LIKE 'Tinysql_row_cache_{name}'"));
     row.rsplit(' ').next().unwrap().parse().unwrap()
 }
 
 /// Returns stores with a table in which each row has its id in all columns, and a session without a cache.
-fn table(rows: usize) -> (Arc<Stores>, Session) {
+pub(crate) fn table(rows: usize) -> (Arc<Stores>, Session) {
     let stores = Stores::new(1000);
     let mut session = stores.connect();
     let rows: Vec<String> = (0..rows).map(|id| format!("({id}, {id}, {id})")).collect();
@@ -61,7 +61,7 @@ fn table(rows: usize) -> (Arc<Stores>, Session) {
 }
 
 /// Returns a server that has all 100 rows of the table in its cache.
-fn warm(stores: &Arc<Stores>) -> Cached {
+pub(crate) fn warm(stores: &Arc<Stores>) -> Cached {
     let mut cached = Cached::new(stores, 64 << 10);
     cached.run("BEGIN");
     cached.select(0..=100);

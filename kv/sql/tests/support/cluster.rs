@@ -44,6 +44,8 @@ pub struct Stores {
     ignores_programs: AtomicBool,
     /// The number of the journal, and the keys of all prewrites.
     journal: Mutex<(u64, Vec<Bytes>)>,
+    /// The latest snapshot that was read since [`Stores::commit_early`].
+    max_read_ts: Mutex<Option<Timestamp>>,
 }
 
 /// The next action of a server.
@@ -75,6 +77,7 @@ impl Stores {
             largest_program: AtomicUsize::new(0),
             ignores_programs: AtomicBool::new(false),
             journal: Mutex::default(),
+            max_read_ts: Mutex::default(),
         })
     }
 
@@ -104,6 +107,12 @@ impl Stores {
     /// Makes the stores answer as those of an earlier release do.
     pub fn ignore_programs(&self) {
         self.ignores_programs.store(true, Ordering::Relaxed);
+    }
+
+    /// Makes commits take the earliest timestamp that the reads allow, as a leader does, instead of the present one.
+    pub fn commit_early(&self) {
+        let now = *self.now.lock();
+        *self.max_read_ts.lock() = Some(now);
     }
 
     pub fn advance(&self, ms: u64) {
@@ -218,6 +227,8 @@ impl Stores {
         let view = self.engine.view().expect("a view");
         *now = now.next();
         let program = program.filter(|_| !self.ignores_programs.load(Ordering::Relaxed));
+        let mut max_read_ts = self.max_read_ts.lock();
+        *max_read_ts = max_read_ts.map(|it| it.max(snapshot_of(&request).unwrap_or_default()));
         match request {
             Request::TxnRead(txn::Read::Scan { start, .. })
                 if let Some(query) = program.as_deref().and_then(Query::of_program) =>
@@ -263,9 +274,11 @@ impl Stores {
                     }
                     _ => self.changed.notify_waiters(),
                 }
-                let executed =
-                    ::txn::execute(&*view, &::txn::Command { write, max_read_ts: Some(*now) })
-                        .expect("a write");
+                let executed = ::txn::execute(
+                    &*view,
+                    &::txn::Command { write, max_read_ts: max_read_ts.or(Some(*now)) },
+                )
+                .expect("a write");
                 self.engine.write(executed.batch, Durability::Never).expect("memory");
                 Response::Txn(executed.response)
             }
@@ -349,6 +362,15 @@ impl<F: Fn(Event<'_>) -> bool + Send + Sync> Cluster for Link<F> {
         let mut task = std::pin::pin!(tokio::task::coop::unconstrained(task));
         let _ = task.as_mut().poll(&mut Context::from_waker(Waker::noop()));
     }
+}
+
+fn snapshot_of(request: &Request) -> Option<Timestamp> {
+    use txn::Read::{BatchGet, Get, Scan};
+    let Request::TxnRead(Get { point, .. } | BatchGet { point, .. } | Scan { point, .. }) = request
+    else {
+        return None;
+    };
+    Some(point.ts).filter(|it| *it != txn::ReadPoint::LATEST)
 }
 
 /// Opens a session of `root` in the database `test`.

@@ -18,7 +18,7 @@ const OBJECTS: &str = "m_object/";
 const COUNTERS: [&str; 2] = ["m_next/", "m_floor/"];
 
 /// The prefixes of the keys that a SQL server can do without.
-const BOOKKEEPING: [&str; 3] = ["m_history", "m_stats", "m_lock/"];
+const BOOKKEEPING: [&str; 4] = ["m_history", "m_stats", "m_lock/", "m_writer"];
 
 /// The counter of the handles of all rows without a primary key.
 const HANDLES: &[u8] = b"m_next/0";

@@ -50,6 +50,11 @@ impl Budget {
         }
     }
 
+    /// Whether a number of reads per second is worth the write lease. A tiny cache, as in a simulation, needs fewer.
+    pub(super) fn is_busy(&self, rate: u64) -> bool {
+        2 * rate >= self.side_rows as u64
+    }
+
     pub(super) fn note_hit(&self) {
         self.earn(HIT_CREDIT);
     }

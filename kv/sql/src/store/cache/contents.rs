@@ -10,6 +10,7 @@ use client::{Page, Timestamp};
 use proto::txn::changes::Newest;
 
 use super::block::{Block, Row, reaches};
+use super::written::Written;
 
 /// Parts of a region as they were at its last refresh, or later.
 pub(in crate::store) struct Contents {
@@ -18,6 +19,8 @@ pub(in crate::store) struct Contents {
     blocks: BTreeMap<Bytes, Block>,
     /// The keys that had an unfinished write, in order. Their rows may be outdated.
     pub(super) pending: Vec<Bytes>,
+    /// The keys that this server has written since.
+    written: Written,
     /// Maximum number of rows of a repacked block.
     block_rows: usize,
     /// The memory of the blocks of all regions.
@@ -38,6 +41,9 @@ pub(in crate::store) trait CachedRead {
 
     /// Returns where the read begins: at an included key, or just before an excluded one. `None` means that it has no keys.
     fn first(&self) -> Option<Bound<&Bytes>>;
+
+    /// Whether it may read one of the keys of a map.
+    fn touches<V>(&self, keys: &BTreeMap<Bytes, V>) -> bool;
 
     /// Reads at a timestamp. The result holds only if the contents were refreshed for that.
     fn run(&self, contents: &Contents, ts: Timestamp) -> Result<Self::Output, Unserved>;
@@ -76,7 +82,18 @@ impl Contents {
         block_rows: usize,
         total_bytes: Arc<AtomicUsize>,
     ) -> Contents {
-        Contents { range, blocks: BTreeMap::new(), pending: Vec::new(), block_rows, total_bytes }
+        let (blocks, pending, written) = Default::default();
+        Contents { range, blocks, pending, written, block_rows, total_bytes }
+    }
+
+    pub(super) fn written(&self) -> &Written {
+        &self.written
+    }
+
+    pub(super) fn change_written(&mut self, change: impl FnOnce(&mut Written)) {
+        let before = self.written.bytes();
+        change(&mut self.written);
+        self.total_bytes.fetch_add(self.written.bytes().wrapping_sub(before), Ordering::Relaxed);
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -118,6 +135,7 @@ impl Contents {
     }
 
     pub(super) fn clear(&mut self) {
+        self.change_written(|it| *it = Written::default());
         let bytes = std::mem::take(&mut self.blocks).values().map(Block::bytes).sum();
         self.total_bytes.fetch_sub(bytes, Ordering::Relaxed);
     }
@@ -151,6 +169,10 @@ impl CachedRead for &[Bytes] {
         self.iter().next().map(Bound::Included)
     }
 
+    fn touches<V>(&self, keys: &BTreeMap<Bytes, V>) -> bool {
+        self.iter().any(|it| keys.contains_key(it))
+    }
+
     fn run(&self, contents: &Contents, ts: Timestamp) -> Result<Self::Output, Unserved> {
         let fits =
             |key| contents.range.contains(key) && contents.pending.binary_search(key).is_err();
@@ -178,6 +200,11 @@ impl CachedRead for Extent<'_> {
             true => Bound::Excluded(end),
             false => Bound::Included(start),
         })
+    }
+
+    fn touches<V>(&self, keys: &BTreeMap<Bytes, V>) -> bool {
+        let Range { start, end } = self.range;
+        keys.range::<Bytes, _>(start..).next().is_some_and(|(key, _)| key < end)
     }
 
     fn run(&self, contents: &Contents, ts: Timestamp) -> Result<Page, Unserved> {

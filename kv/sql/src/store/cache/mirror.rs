@@ -20,9 +20,17 @@ use super::account::Account;
 use super::block::Block;
 use super::budget::{self, CHANGED_KEY, Cost, REQUEST};
 use super::contents::{CachedRead, Contents, Unserved};
+use super::own::Voucher;
 
 /// Maximum cost of the changes that are kept for a block that is being loaded.
 const OVERTAKING_MAX: Cost = 1024 * REQUEST;
+
+/// Milliseconds after a refresh for which the write lease stands in for the next one. That bounds the harm of a client that writes
+/// rows without a SQL server.
+const VOUCHED_MS: u64 = 1000;
+
+/// The same while keys are pending, which only a refresh makes readable again.
+const VOUCHED_PENDING_MS: u64 = 50;
 
 /// The state that a read must see.
 #[derive(Clone, Copy, Debug)]
@@ -31,6 +39,15 @@ pub(in crate::store) enum Moment {
     At(Timestamp),
     /// The newest state. Any refresh with a higher number than this one serves it.
     After(u64),
+}
+
+/// The result of a read whose rows are there.
+pub(super) enum Found<T> {
+    Hit(T),
+    /// The write lease would make it a hit, if the read had a timestamp.
+    Unconfirmed,
+    /// It needs a refresh first.
+    Stale,
 }
 
 pub(in crate::store) struct Mirror {
@@ -59,6 +76,12 @@ struct State {
 /// The right to refresh a mirror.
 pub(super) struct Turn<'a>(&'a Mirror);
 
+impl Moment {
+    pub(super) fn snapshot(self) -> Option<Timestamp> {
+        if let Moment::At(ts) = self { Some(ts) } else { None }
+    }
+}
+
 impl Mirror {
     /// Creates a mirror from the answer to a first query.
     pub(super) fn new(
@@ -79,23 +102,38 @@ impl Mirror {
         }
     }
 
-    /// Returns `None` if it needs a refresh first. A read that would be unserved even now does not wait for one.
+    /// Reads from its blocks. A read that would be unserved even after a refresh does not wait for one.
     pub(super) fn read<R: CachedRead>(
         &self,
         read: &R,
         at: Moment,
-    ) -> Result<Option<R::Output>, Unserved> {
-        let state = self.state.read();
-        let snapshot = if let Moment::At(ts) = at { Some(ts) } else { None };
-        let is_hit = state.serves(at);
-        if !is_hit && self.account.turns_away(snapshot) {
+        voucher: Option<Voucher>,
+    ) -> Result<Found<R::Output>, Unserved> {
+        let (state, snapshot) = (self.state.read(), at.snapshot());
+        let is_refreshed = state.serves(at);
+        let is_vouched = !is_refreshed && voucher.is_some_and(|it| state.honours(it, read));
+        if !is_refreshed && !is_vouched && self.account.turns_away(snapshot) {
             return Err(Unserved::Unfit);
         }
         let output = read.run(&state.contents, snapshot.unwrap_or(ReadPoint::LATEST))?;
-        if is_hit {
+        if is_refreshed || is_vouched && snapshot.is_some() {
             self.account.note_hit(budget::of_read(R::rows(&output)));
+            return Ok(Found::Hit(output));
         }
-        Ok(is_hit.then_some(output))
+        Ok(if is_vouched { Found::Unconfirmed } else { Found::Stale })
+    }
+
+    /// Whether this server has written a key of a read since the last refresh.
+    pub(super) fn lists(&self, read: &impl CachedRead) -> bool {
+        self.state.read().contents.written().touch(read)
+    }
+
+    /// Lists keys that this server has written, and that a number of refreshes may have missed.
+    pub(super) fn note_written(&self, keys: &[Bytes], refreshes: u64) {
+        let mut state = self.state.write();
+        if state.position.is_some() {
+            state.contents.change_written(|it| keys.iter().for_each(|key| it.add(key, refreshes)));
+        }
     }
 
     /// Waits until the caller has to send a refresh for a moment. Returns `None` once that is unnecessary.
@@ -170,14 +208,26 @@ impl State {
             Moment::After(refreshes) => refreshes < self.refresh,
         }
     }
+
+    /// Whether a voucher stands in for a refresh of the keys of a read.
+    fn honours(&self, Voucher { since, refreshes, now }: Voucher, read: &impl CachedRead) -> bool {
+        let written = self.contents.written();
+        let ms = if self.contents.pending.is_empty() { VOUCHED_MS } else { VOUCHED_PENDING_MS };
+        since <= self.settled
+            && now <= self.settled.after_ms(ms)
+            && refreshes < self.refresh
+            && written.is_complete_after(self.refresh)
+            && !written.touch(read)
+    }
 }
 
 impl Turn<'_> {
-    /// Returns the query of the refresh, and its timestamp if a reader needs one.
-    pub(super) fn query(&self) -> (Query, Option<Timestamp>) {
+    /// Returns the query of the refresh, and its timestamp if a reader needs one. That is at least `earliest`.
+    pub(super) fn query(&self, earliest: Option<Timestamp>) -> (Query, Option<Timestamp>) {
         let (state, mut query) = (self.0.state.read(), Query::new(TABLES));
         (query.since, query.pending) = (state.position, state.contents.pending.clone());
-        let wanted = Timestamp(self.0.wanted.load(Ordering::SeqCst));
+        let wanted =
+            Timestamp(self.0.wanted.load(Ordering::SeqCst)).max(earliest.unwrap_or_default());
         (query, (wanted > state.settled).then_some(wanted))
     }
 
@@ -197,6 +247,7 @@ impl Turn<'_> {
         }
         state.overtaking.take_if(|it| it.1 > OVERTAKING_MAX);
         versions.into_iter().for_each(|row| state.contents.set(row));
+        state.contents.change_written(|it| it.forget(number));
         (state.contents.pending, state.position, state.refresh) = (pending, Some(position), number);
         state.settled = state.settled.max(ts.unwrap_or_default());
         self.0.account.note_refresh(cost)

@@ -31,15 +31,23 @@ impl Txn {
         read: &R,
         may_wait: &mut bool,
     ) -> Result<Option<R::Output>> {
-        // A writing statement has a timestamp of its own, and a serializable transaction repeats its reads.
-        if self.wanted.is_some() || self.is_serializable() || !self.store.cache.is_enabled() {
+        // A serializable transaction repeats its reads.
+        if self.is_serializable() || !self.store.cache.is_enabled() {
             return Ok(None);
         }
-        let moment = match self.snapshot()? {
+        let mut moment = match self.snapshot()? {
             ReadPoint::LATEST => *self.first_read.get_or_insert_with(|| self.store.cache.now()),
             ts => Moment::At(ts),
         };
+        if self.wanted.is_some() && !self.store.cache.may_serve_writer(read, moment) {
+            return Ok(None);
+        }
         let mut found = self.store.cache.read(read, moment);
+        if let Lookup::Unconfirmed = found {
+            moment = Moment::At(self.wait(self.store.txns.timestamp())?);
+            self.first_read = Some(moment);
+            found = self.store.cache.read(read, moment);
+        }
         if let Lookup::Stale(mirror) = &found
             && take(may_wait)
         {
@@ -50,7 +58,7 @@ impl Txn {
         match found {
             Lookup::Hit(output) => return Ok(Some(output)),
             Lookup::Load(load) => self.store.spawn(load.run()),
-            Lookup::Stale(_) | Lookup::Miss => {}
+            Lookup::Unconfirmed | Lookup::Stale(_) | Lookup::Miss => {}
         }
         Ok(None)
     }
