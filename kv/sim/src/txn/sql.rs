@@ -1,7 +1,7 @@
 //! Workload of SQL servers: the lists and the bank of [`workload`](super::workload), as statements, and [`families`].
 //!
 //! Each client is a SQL server with one session, and now and then with a crowd of them. Statements run in [fibers](sql::Fiber), so the world's events drive
-//! the planner, the executor and the commit as a runtime would.
+//! the planner, the executor and the commit as a runtime would. In half of the runs the servers write in [`Shifts`].
 
 mod families;
 
@@ -16,7 +16,8 @@ use tokio::runtime::{Builder, Runtime};
 
 use super::history::{Outcome, Step, Txn};
 use super::workload::{Program, RESTART, THINK, await_commit};
-use crate::queue::Micros;
+use crate::queue::{MILLI, Micros};
+use crate::random::mix;
 
 /// Stack of a statement. Those of the workloads are shallow.
 const STACK_BYTES: usize = 1 << 20;
@@ -32,6 +33,12 @@ const ROWS: u64 = 4;
 
 /// Sizes of a server's row cache: none, a few blocks of two rows, and room for all rows in small or larger blocks.
 const ROW_CACHES: [usize; 4] = [0, 4 << 10, 16 << 10, 64 << 10];
+
+/// Duration of a shift. It leaves time to claim the write lease, and to use it.
+const SHIFT: Micros = 2500 * MILLI;
+
+/// A server that is off duty writes in one turn of this many.
+const INTRUSIONS: u64 = 100;
 
 /// Statements that any number of clients may run, also after one has died among them.
 const SET_UP: [&str; 5] = [
@@ -58,6 +65,15 @@ const TOTALS: [&str; 5] = [
 
 /// A session whose statements are futures.
 pub(crate) struct Connection(Option<Session>);
+
+/// The times at which a server is the only one that writes, so that a server gets the write lease. In some shifts nobody writes.
+#[derive(Clone, Copy)]
+pub(crate) struct Shifts {
+    pub(crate) seed: u64,
+    /// The number of servers, and that of this one among them.
+    pub(crate) servers: u64,
+    pub(crate) server: u64,
+}
 
 /// A SQL server that runs the workload.
 pub(crate) struct SqlProgram {
@@ -136,15 +152,24 @@ impl Drop for Connection {
     }
 }
 
+impl Shifts {
+    fn is_off_duty(self, now: Micros) -> bool {
+        self.seed.is_multiple_of(2)
+            && mix(self.seed, now / SHIFT) % (self.servers + 1) != self.server
+    }
+}
+
 impl SqlProgram {
     /// Makes one transaction after the other until the client closes.
-    pub(crate) async fn run(program: Program, is_first: bool) {
+    pub(crate) async fn run(program: Program, is_first: bool, shifts: Shifts) {
         let host = program.host.clone();
         host.pause(host.random(if is_first { THINK } else { RESTART })).await;
         let mut this = SqlProgram::start(program).await;
         while !host.is_closing() {
+            let only_reads = shifts.is_off_duty(host.now()) && host.random(INTRUSIONS) > 0;
+            let turn = if only_reads { this.look().await } else { this.transact().await };
             // Errors are recorded in the log.
-            if this.transact().await.is_err() {
+            if turn.is_err() {
                 let _ = this.connection.query("ROLLBACK").await;
             }
             host.pause(host.random(THINK)).await;
@@ -185,6 +210,19 @@ impl SqlProgram {
         }
         self.note(Outcome::Committed, steps);
         self.check_families().await
+    }
+
+    /// Reads without writing.
+    async fn look(&mut self) -> sql::Result<()> {
+        self.begin();
+        let steps = match self.random(6) {
+            0 => self.scan().await?,
+            1 => vec![self.balances(self.any_total()).await?],
+            2 => return self.read_twice().await,
+            _ => vec![self.read(self.random(ROWS), "").await?],
+        };
+        self.note(Outcome::Committed, steps);
+        Ok(())
     }
 
     async fn transact(&mut self) -> sql::Result<()> {
@@ -239,20 +277,25 @@ impl SqlProgram {
         self.commit(&transfer, Vec::new(), false).await
     }
 
-    /// Appends to a list while another session begins to read all lists, first one by one and then together.
+    /// Reads all lists in one transaction, first one by one and then together.
+    async fn read_twice(&mut self) -> sql::Result<()> {
+        self.connection.query("BEGIN").await?;
+        let (first, mut steps) = (self.random(ROWS), Vec::new());
+        for id in first..first + ROWS {
+            steps.push(self.read(id % ROWS, "").await?);
+        }
+        self.hold_locks().await;
+        steps.extend(self.scan().await?);
+        self.commit("COMMIT", steps, false).await
+    }
+
+    /// Appends to a list while another session begins to read all lists twice.
     async fn append_in_public(&mut self, id: u64) -> sql::Result<()> {
         let mut witness = self.another_session().await?;
         let read_twice = async move {
             await_commit(&*witness.program.host).await;
             witness.begin();
-            witness.connection.query("BEGIN").await?;
-            let (first, mut steps) = (witness.random(ROWS), Vec::new());
-            for id in first..first + ROWS {
-                steps.push(witness.read(id % ROWS, "").await?);
-            }
-            witness.hold_locks().await;
-            steps.extend(witness.scan().await?);
-            witness.commit("COMMIT", steps, false).await
+            witness.read_twice().await
         };
         // A witness that fails stays in the log as aborted.
         join(self.autocommit(id, true), read_twice).await.0

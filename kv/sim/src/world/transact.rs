@@ -19,7 +19,7 @@ use crate::random::{mix, stream};
 use crate::txn::collections::CollectionsProgram;
 use crate::txn::history::Outcome;
 use crate::txn::remote::{self, Local, Remote, Want};
-use crate::txn::sql::SqlProgram;
+use crate::txn::sql::{Shifts, SqlProgram};
 use crate::txn::workload::{Log, Program};
 use crate::txn::{self, Anomaly};
 
@@ -108,7 +108,9 @@ impl Transactions {
         let program = self.start(place, stores);
         let (cluster, remote) = (program.cluster.clone(), self.clients[&place].remote.clone());
         if self.has_sql {
-            self.add_session(place, Box::pin(SqlProgram::run(program, is_first)));
+            let servers = self.clients.len() as u64;
+            let shifts = Shifts { seed: self.seed, servers, server: place - FIRST };
+            self.add_session(place, Box::pin(SqlProgram::run(program, is_first, shifts)));
         } else if self.has_collections {
             cluster.spawn(Box::pin(CollectionsProgram { program, remote }.run(is_first)));
         } else {
