@@ -243,7 +243,7 @@ bench-redis-crowds: redis-release ## the rates of 48 and of 2,400 clients that c
 	PYTHONPATH=kv/bench/kit $(REDIS_PYTHON) $(REDIS_TESTS)/crowds.py $(ARGS)
 
 # The SQL server.
-.PHONY: test-sql test-sql-interop test-sql-programs test-sql-differential sqllogictest faults-sql
+.PHONY: test-sql test-sql-interop test-sql-programs test-sql-differential sqllogictest faults-sql faults-sql-lease
 .PHONY: bench-sql bench-sql-apps bench-sql-cold bench-sql-cost bench-sql-index bench-sql-large bench-sql-orm
 .PHONY: bench-sql-reports
 PYTHON ?= python3
@@ -275,6 +275,9 @@ sqllogictest: ## run files of SQLite's sqllogictest on it (FILES='../sqllogictes
 
 faults-sql: sql-release ## a bank and lists in SQL, while servers, stores and the scheduler are killed (MINUTES=10 SEED=1)
 	BIN=target/release MINUTES=$(MINUTES) SEED=$(SEED) $(SQL_PYTHON) kv/sql/tests/interop/faults.py
+
+faults-sql-lease: sql-release ## cached reads, while the holder of the write lease is paused or killed (MINUTES=10 SEED=1)
+	BIN=target/release MINUTES=$(MINUTES) SEED=$(SEED) $(SQL_PYTHON) kv/sql/tests/interop/write_lease.py
 
 bench-sql: sql-release ## compare with MariaDB and Galera under sysbench (THREADS='1 16 64' RUNS=3 TIME=10 ROWS=100000)
 	BIN=target/release $(SQL_PYTHON) kv/sql/bench/galera.py
