@@ -11,6 +11,7 @@ use serde::{Deserialize, Deserializer, Serialize};
 
 /// The marks of the world.
 pub const WORLD: &[&str] = &[
+    "a SQL server reads under the write lease",
     "a disk rots",
     "a log is compacted",
     "a member leaves for good",

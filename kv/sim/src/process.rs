@@ -96,6 +96,11 @@ pub trait Process: Sized {
         false
     }
 
+    /// Whether those servers take turns to write.
+    fn has_shifts(_features: &Features) -> bool {
+        false
+    }
+
     /// Whether they use the collections of Redis instead of transactions.
     fn has_collections(_features: &Features) -> bool {
         false

@@ -318,6 +318,10 @@ impl Process for Store {
         feature(features, "sql", 0u64) == 1
     }
 
+    fn has_shifts(features: &Features) -> bool {
+        feature(features, "shifts", 0u64) == 1
+    }
+
     fn has_collections(features: &Features) -> bool {
         feature(features, "collections", 0u64) == 1
     }

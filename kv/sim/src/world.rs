@@ -202,6 +202,7 @@ impl<'a, P: Process> World<'a, P> {
                 seed,
                 P::transactions(&scenario.features),
                 P::has_sql(&scenario.features),
+                P::has_shifts(&scenario.features),
                 P::has_collections(&scenario.features),
             ),
             history: History::default(),

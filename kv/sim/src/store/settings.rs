@@ -70,6 +70,9 @@ const SQL_SHARE: f64 = 0.4;
 /// Share of the runs with transactions that are [brisk](make_brisk).
 const BRISK_SHARE: f64 = 0.4;
 
+/// Share of the brisk runs of SQL servers in which they write in shifts.
+const SHIFTS_SHARE: f64 = 0.5;
+
 /// Share of the runs with faults in which single threads stall too. Wide runs have their own stalls.
 const STALLS_SHARE: f64 = 0.25;
 
@@ -148,6 +151,9 @@ pub(super) fn adapt(scenario: &mut Scenario) {
     if is_brisk {
         make_brisk(scenario);
     }
+    if is_brisk && has_sql && stream(scenario.seed, "shifts", 0).random_bool(SHIFTS_SHARE) {
+        add_shifts(scenario);
+    }
     let choice = stream(scenario.seed, "comparisons", 0).random_range(0..COMPARISON_TICKS.len());
     scenario.features.insert("comparison_ticks".to_owned(), COMPARISON_TICKS[choice]);
     let choice = stream(scenario.seed, "links", 0).random_range(0..LINKS.len());
@@ -206,6 +212,14 @@ fn make_brisk(scenario: &mut Scenario) {
     scenario.network = Conditions { delay: (200, MILLI), slow: 0, loss: 0, ..scenario.network };
     (scenario.clients.count, scenario.clients.timeout) = (1, 500 * MILLI);
     scenario.duration = scenario.duration.max(10 * SECOND);
+}
+
+/// Lets three SQL servers take turns to write. The faults come half as often, so that the write lease is claimed between them.
+fn add_shifts(scenario: &mut Scenario) {
+    scenario.features.insert("shifts".to_owned(), 1);
+    scenario.features.insert("transactions".to_owned(), 3);
+    scenario.duration *= 2;
+    scenario.faults.iter_mut().for_each(|it| it.at *= 2);
 }
 
 /// Decides whether a disk may rot or be lost while members change. If so, regions keep three voters, and so a quorum.

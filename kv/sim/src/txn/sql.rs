@@ -1,9 +1,10 @@
 //! Workload of SQL servers: the lists and the bank of [`workload`](super::workload), as statements, and [`families`].
 //!
 //! Each client is a SQL server with one session, and now and then with a crowd of them. Statements run in [fibers](sql::Fiber), so the world's events drive
-//! the planner, the executor and the commit as a runtime would. In half of the runs the servers write in [`Shifts`].
+//! the planner, the executor and the commit as a runtime would. In some runs the servers write in [`shifts`].
 
 mod families;
+mod shifts;
 
 use std::pin::pin;
 use std::sync::{Arc, LazyLock, PoisonError};
@@ -16,8 +17,8 @@ use tokio::runtime::{Builder, Runtime};
 
 use super::history::{Outcome, Step, Txn};
 use super::workload::{Program, RESTART, THINK, await_commit};
-use crate::queue::{MILLI, Micros};
-use crate::random::mix;
+use crate::queue::Micros;
+pub(crate) use shifts::Shifts;
 
 /// Stack of a statement. Those of the workloads are shallow.
 const STACK_BYTES: usize = 1 << 20;
@@ -33,12 +34,6 @@ const ROWS: u64 = 4;
 
 /// Sizes of a server's row cache: none, a few blocks of two rows, and room for all rows in small or larger blocks.
 const ROW_CACHES: [usize; 4] = [0, 4 << 10, 16 << 10, 64 << 10];
-
-/// Duration of a shift. It leaves time to claim the write lease, and to use it.
-const SHIFT: Micros = 2500 * MILLI;
-
-/// A server that is off duty writes in one turn of this many.
-const INTRUSIONS: u64 = 100;
 
 /// Statements that any number of clients may run, also after one has died among them.
 const SET_UP: [&str; 5] = [
@@ -65,15 +60,6 @@ const TOTALS: [&str; 5] = [
 
 /// A session whose statements are futures.
 pub(crate) struct Connection(Option<Session>);
-
-/// The times at which a server is the only one that writes, so that a server gets the write lease. In some shifts nobody writes.
-#[derive(Clone, Copy)]
-pub(crate) struct Shifts {
-    pub(crate) seed: u64,
-    /// The number of servers, and that of this one among them.
-    pub(crate) servers: u64,
-    pub(crate) server: u64,
-}
 
 /// A SQL server that runs the workload.
 pub(crate) struct SqlProgram {
@@ -152,24 +138,15 @@ impl Drop for Connection {
     }
 }
 
-impl Shifts {
-    fn is_off_duty(self, now: Micros) -> bool {
-        self.seed.is_multiple_of(2)
-            && mix(self.seed, now / SHIFT) % (self.servers + 1) != self.server
-    }
-}
-
 impl SqlProgram {
     /// Makes one transaction after the other until the client closes.
-    pub(crate) async fn run(program: Program, is_first: bool, shifts: Shifts) {
+    pub(crate) async fn run(program: Program, is_first: bool) {
         let host = program.host.clone();
         host.pause(host.random(if is_first { THINK } else { RESTART })).await;
-        let mut this = SqlProgram::start(program).await;
+        let mut this = SqlProgram::start(program, &ROW_CACHES).await;
         while !host.is_closing() {
-            let only_reads = shifts.is_off_duty(host.now()) && host.random(INTRUSIONS) > 0;
-            let turn = if only_reads { this.look().await } else { this.transact().await };
             // Errors are recorded in the log.
-            if turn.is_err() {
+            if this.transact().await.is_err() {
                 let _ = this.connection.query("ROLLBACK").await;
             }
             host.pause(host.random(THINK)).await;
@@ -178,7 +155,7 @@ impl SqlProgram {
 
     /// Reads all that is stored, and then resolves all locks.
     pub(crate) async fn finish(program: Program, places: Vec<u64>) {
-        let mut this = SqlProgram::start(program).await;
+        let mut this = SqlProgram::start(program, &ROW_CACHES).await;
         while this.read_all().await.is_err() {
             this.program.host.pause(THINK).await;
         }
@@ -187,11 +164,12 @@ impl SqlProgram {
         }
     }
 
-    async fn start(program: Program) -> SqlProgram {
+    async fn start(program: Program, caches: &[usize]) -> SqlProgram {
         loop {
             match connect(program.cluster.clone()).await {
                 Ok((instance, connection)) => {
-                    instance.set_row_cache(ROW_CACHES[program.host.random(4) as usize]);
+                    instance
+                        .set_row_cache(caches[program.host.random(caches.len() as u64) as usize]);
                     return SqlProgram { program: program.into(), instance, connection, number: 0 };
                 }
                 Err(_) => program.host.pause(THINK).await,
@@ -210,19 +188,6 @@ impl SqlProgram {
         }
         self.note(Outcome::Committed, steps);
         self.check_families().await
-    }
-
-    /// Reads without writing.
-    async fn look(&mut self) -> sql::Result<()> {
-        self.begin();
-        let steps = match self.random(6) {
-            0 => self.scan().await?,
-            1 => vec![self.balances(self.any_total()).await?],
-            2 => return self.read_twice().await,
-            _ => vec![self.read(self.random(ROWS), "").await?],
-        };
-        self.note(Outcome::Committed, steps);
-        Ok(())
     }
 
     async fn transact(&mut self) -> sql::Result<()> {

@@ -18,6 +18,7 @@ impl Transactions {
         _seed: u64,
         count: u64,
         _has_sql: bool,
+        _has_shifts: bool,
         _has_collections: bool,
     ) -> Transactions {
         assert!(count == 0, "this scenario has transactions: build with `--features transactions`");

@@ -36,6 +36,8 @@ pub(super) struct Transactions {
     clients: BTreeMap<Place, TxnClient>,
     /// Whether the clients are SQL servers.
     has_sql: bool,
+    /// Whether those write in shifts.
+    has_shifts: bool,
     /// Whether they use the collections of Redis.
     has_collections: bool,
     /// The programs of scans that are on their way, by call.
@@ -63,14 +65,29 @@ impl Drop for TxnClient {
 }
 
 impl Transactions {
-    pub(super) fn new(seed: u64, count: u64, has_sql: bool, has_collections: bool) -> Transactions {
+    pub(super) fn new(
+        seed: u64,
+        count: u64,
+        has_sql: bool,
+        has_shifts: bool,
+        has_collections: bool,
+    ) -> Transactions {
         let client = |place| {
             let remote = Arc::new(Remote::new(1, stream(seed, "transactions", place)));
             (place, TxnClient { remote, sessions: Vec::new(), life: 0, calls: BTreeMap::new() })
         };
         let clients = (FIRST..FIRST + count).map(client).collect();
         let (programs, rng) = (BTreeMap::new(), stream(seed, "deaths", 0));
-        Transactions { seed, clients, has_sql, has_collections, programs, log: Log::default(), rng }
+        Transactions {
+            seed,
+            clients,
+            has_sql,
+            has_shifts,
+            has_collections,
+            programs,
+            log: Log::default(),
+            rng,
+        }
     }
 
     /// Returns the program of a call that arrives.
@@ -107,10 +124,12 @@ impl Transactions {
     fn begin(&mut self, place: Place, stores: u64, is_first: bool) {
         let program = self.start(place, stores);
         let (cluster, remote) = (program.cluster.clone(), self.clients[&place].remote.clone());
-        if self.has_sql {
+        if self.has_shifts {
             let servers = self.clients.len() as u64;
             let shifts = Shifts { seed: self.seed, servers, server: place - FIRST };
-            self.add_session(place, Box::pin(SqlProgram::run(program, is_first, shifts)));
+            self.add_session(place, Box::pin(shifts.run(program)));
+        } else if self.has_sql {
+            self.add_session(place, Box::pin(SqlProgram::run(program, is_first)));
         } else if self.has_collections {
             cluster.spawn(Box::pin(CollectionsProgram { program, remote }.run(is_first)));
         } else {
