@@ -214,12 +214,14 @@ fn make_brisk(scenario: &mut Scenario) {
     scenario.duration = scenario.duration.max(10 * SECOND);
 }
 
-/// Lets three SQL servers take turns to write. The faults come half as often, so that the write lease is claimed between them.
+/// Lets three SQL servers take turns to write. Faults are rarer and disks faster, so that the write lease is used between faults.
 fn add_shifts(scenario: &mut Scenario) {
     scenario.features.insert("shifts".to_owned(), 1);
     scenario.features.insert("transactions".to_owned(), 3);
     scenario.duration *= 2;
-    scenario.faults.iter_mut().for_each(|it| it.at *= 2);
+    scenario.faults.iter_mut().for_each(|it| (it.at, it.lasts) = (4 * it.at, it.lasts.min(SECOND)));
+    scenario.faults.retain(|it| it.at < scenario.duration);
+    scenario.work.iter_mut().for_each(|(_, longest)| *longest = (*longest).min(2 * MILLI));
 }
 
 /// Decides whether a disk may rot or be lost while members change. If so, regions keep three voters, and so a quorum.

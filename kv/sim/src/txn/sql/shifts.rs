@@ -1,6 +1,6 @@
 //! SQL servers that take turns to write, so that one of them often holds the write lease: [`Shifts`].
 //!
-//! In each shift one server is on duty, or none. The others read or rest, and intrude with a write now and then.
+//! In each shift one server is on duty. Its predecessor goes on reading for a moment, and any server may intrude with a write.
 
 use client::{Transactions, TxnOptions};
 
@@ -14,8 +14,11 @@ use crate::txn::workload::{Program, THINK};
 /// Duration of a shift. It leaves time to claim the lease, and to use it.
 const SHIFT: Micros = 3 * SECOND;
 
+/// Time for which a server still reads after its shift.
+const OVERLAP: Micros = SECOND / 2;
+
 /// A server that is off duty writes in one turn of this many.
-const INTRUSIONS: u64 = 200;
+const INTRUSIONS: u64 = 2000;
 
 /// The key of the write lease.
 const WRITER_KEY: &str = "m_writer";
@@ -35,11 +38,10 @@ impl Shifts {
         let host = program.host.clone();
         let mut this = SqlProgram::start(program, &ROW_CACHES[2..]).await;
         while !host.is_closing() {
-            let shift = mix(self.seed, host.now() / SHIFT);
-            let is_on_duty = shift % (self.servers + 1) == self.server;
-            let turn = if is_on_duty && host.random(2) == 0 || host.random(INTRUSIONS) == 0 {
+            let is_on_duty = self.is_on_duty(host.now());
+            let turn = if host.random(if is_on_duty { 5 } else { INTRUSIONS }) == 0 {
                 this.write().await
-            } else if is_on_duty || mix(shift, self.server).is_multiple_of(2) {
+            } else if is_on_duty || self.is_on_duty(host.now().saturating_sub(OVERLAP)) {
                 this.look().await
             } else {
                 Ok(())
@@ -48,8 +50,12 @@ impl Shifts {
             if turn.is_err() {
                 let _ = this.connection.query("ROLLBACK").await;
             }
-            host.pause(host.random(THINK / 4)).await;
+            host.pause(host.random(THINK / 8)).await;
         }
+    }
+
+    fn is_on_duty(self, now: Micros) -> bool {
+        mix(self.seed, now / SHIFT) % self.servers == self.server
     }
 }
 
