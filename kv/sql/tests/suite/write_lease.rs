@@ -5,9 +5,10 @@ use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 
 use parking_lot::Mutex;
 use proto::Request;
-use proto::txn::Write;
+use proto::txn::{Read, Write};
 use rand::prelude::*;
 use sql::{Kind, Session};
+use sql_testkit::stepped::Stepped;
 
 use crate::claims::{Hooked, prewrites};
 use crate::cluster::{RUNTIME, Stores, connect, execute, run};
@@ -114,13 +115,11 @@ fn commits_with_more_keys_than_it_lists_are_seen() {
 #[test]
 fn a_commit_is_seen_before_its_answer_arrives() {
     let (_stores, server, mut session) = held_by_hooked();
-    let (mut reader, seen) = (connect(&server.0), Arc::new(Mutex::new(Vec::new())));
-    let noted = seen.clone();
+    let seen = Arc::new(Mutex::new(Vec::new()));
     execute(&mut session, "CREATE TABLE big (s MEDIUMTEXT)").unwrap();
     for rows in [6, 100] {
-        let noted = noted.clone();
-        let mut reader = std::mem::replace(&mut reader, connect(&server.0));
-        let mut commits = 0;
+        run(&mut session, FIRST);
+        let (mut reader, noted, mut commits) = (connect(&server.0), seen.clone(), 0);
         server.set(move |request| {
             if matches!(request, Request::TxnWrite(Write::Commit { .. })) {
                 commits += 1;
@@ -138,6 +137,27 @@ fn a_commit_is_seen_before_its_answer_arrives() {
 }
 
 #[test]
+fn a_commit_during_a_refresh_is_seen() {
+    let (stores, _) = table(100);
+    let refreshes = Arc::new(AtomicUsize::new(0));
+    let counted = refreshes.clone();
+    let mut stepped = Stepped::new(&stores, move |request| {
+        counted.fetch_add(matches!(request, Request::TxnRead(Read::Scan { .. })).into(), Relaxed);
+        true
+    });
+    stepped.server().set_row_cache(64 << 10);
+    let mut session = stepped.connect();
+    assert!(read_for(&stores, &mut session, 1200));
+    execute(&mut session, "UPDATE t SET v = -2 WHERE id = 2").unwrap();
+    refreshes.store(0, Relaxed);
+    stepped.start("SELECT v FROM t WHERE id = 2");
+    stepped.until(|_| refreshes.load(Relaxed) == 1);
+    execute(&mut session, "UPDATE t SET v = -1 WHERE id = 1").unwrap();
+    assert_eq!(stepped.finish(), ["-2"]);
+    assert_eq!(run(&mut session, FIRST), "-1");
+}
+
+#[test]
 fn a_statement_commits_after_a_snapshot_that_has_read_its_row_from_the_cache() {
     let (stores, server, mut session) = held_by_hooked();
     stores.commit_early();
@@ -148,7 +168,7 @@ fn a_statement_commits_after_a_snapshot_that_has_read_its_row_from_the_cache() {
         if matches!(request, Request::TxnRead(_)) {
             assert_eq!(run(&mut early.lock(), &format!("BEGIN; {FIRST}")), "1");
         }
-        !matches!(request, Request::TxnRead(proto::txn::Read::Scan { .. }))
+        !matches!(request, Request::TxnRead(Read::Scan { .. }))
     });
     execute(&mut session, "UPDATE t SET v = -1 WHERE id IN (1, 90)").unwrap();
     server.set(|_| true);
@@ -197,6 +217,21 @@ fn the_write_of_another_server_is_seen_whenever_the_holder_has_last_checked() {
         assert_eq!(holder.run(FIRST).0, "-1", "after {last_check} requests");
         assert_eq!(run(&mut old, FIRST), "1", "after {last_check} requests");
     }
+}
+
+#[test]
+fn a_write_just_before_the_claim_is_seen() {
+    let (stores, mut other) = table(100);
+    let mut cached = warm(&stores);
+    execute(&mut other, "UPDATE t SET v = -1 WHERE id = 1").unwrap();
+    // Without the lease, these count as reads but refresh nothing.
+    let is_leased = (0..45).any(|_| {
+        stores.advance(20);
+        cached.run("UPDATE t SET v = 0 WHERE id = -1");
+        status(&mut cached.session, "leased") == 1
+    });
+    assert!(is_leased);
+    assert_eq!(cached.run(FIRST).0, "-1");
 }
 
 #[test]
