@@ -114,11 +114,11 @@ fn commits_with_more_keys_than_it_lists_are_seen() {
 
 #[test]
 fn a_commit_is_seen_before_its_answer_arrives() {
-    let (_stores, server, mut session) = held_by_hooked();
+    let (stores, server, mut session) = held_by_hooked();
     let seen = Arc::new(Mutex::new(Vec::new()));
     execute(&mut session, "CREATE TABLE big (s MEDIUMTEXT)").unwrap();
     for rows in [6, 100] {
-        run(&mut session, FIRST);
+        assert!(read_for(&stores, &mut session, 400));
         let (mut reader, noted, mut commits) = (connect(&server.0), seen.clone(), 0);
         server.set(move |request| {
             if matches!(request, Request::TxnWrite(Write::Commit { .. })) {
@@ -223,6 +223,9 @@ fn the_write_of_another_server_is_seen_whenever_the_holder_has_last_checked() {
 fn a_write_just_before_the_claim_is_seen() {
     let (stores, mut other) = table(100);
     let mut cached = warm(&stores);
+    // After a long rest it is not busy, and learns of the last change of the catalog, which would also make it refresh.
+    stores.advance(600_000);
+    cached.run("BEGIN; SELECT v FROM t WHERE id = 1; SELECT v FROM t WHERE id = 2; COMMIT");
     execute(&mut other, "UPDATE t SET v = -1 WHERE id = 1").unwrap();
     // Without the lease, these count as reads but refresh nothing.
     let is_leased = (0..45).any(|_| {

@@ -93,6 +93,7 @@ impl Contents {
     pub(super) fn change_written(&mut self, change: impl FnOnce(&mut Written)) {
         let before = self.written.bytes();
         change(&mut self.written);
+        // The sum wraps around if the list has shrunk.
         self.total_bytes.fetch_add(self.written.bytes().wrapping_sub(before), Ordering::Relaxed);
     }
 

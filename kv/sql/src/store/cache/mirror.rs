@@ -20,7 +20,6 @@ use super::account::Account;
 use super::block::Block;
 use super::budget::{self, CHANGED_KEY, Cost, REQUEST};
 use super::contents::{CachedRead, Contents, Unserved};
-use super::own::Voucher;
 
 /// Maximum cost of the changes that are kept for a block that is being loaded.
 const OVERTAKING_MAX: Cost = 1024 * REQUEST;
@@ -39,6 +38,17 @@ pub(in crate::store) enum Moment {
     At(Timestamp),
     /// The newest state. Any refresh with a higher number than this one serves it.
     After(u64),
+}
+
+/// The conditions under which a mirror has missed no commit but those whose keys it lists.
+#[derive(Clone, Copy)]
+pub(super) struct Voucher {
+    /// The mirror must have been refreshed for this snapshot.
+    pub(super) since: Timestamp,
+    /// Its last refresh must have a higher number than this one.
+    pub(super) refreshes: u64,
+    /// The snapshot of the read, or a recent timestamp.
+    pub(super) now: Timestamp,
 }
 
 /// The result of a read whose rows are there.
@@ -125,7 +135,7 @@ impl Mirror {
 
     /// Whether this server has written a key of a read since the last refresh.
     pub(super) fn lists(&self, read: &impl CachedRead) -> bool {
-        self.state.read().contents.written().touch(read)
+        read.touches(self.state.read().contents.written().keys())
     }
 
     /// Lists keys that this server has written, and that a number of refreshes may have missed.
@@ -213,11 +223,11 @@ impl State {
     fn honours(&self, Voucher { since, refreshes, now }: Voucher, read: &impl CachedRead) -> bool {
         let written = self.contents.written();
         let ms = if self.contents.pending.is_empty() { VOUCHED_MS } else { VOUCHED_PENDING_MS };
-        since <= self.settled
+        self.serves(Moment::At(since))
+            && self.serves(Moment::After(refreshes))
             && now <= self.settled.after_ms(ms)
-            && refreshes < self.refresh
             && written.is_complete_after(self.refresh)
-            && !written.touch(read)
+            && !read.touches(written.keys())
     }
 }
 

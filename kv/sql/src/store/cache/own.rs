@@ -13,7 +13,7 @@ use parking_lot::Mutex;
 
 use super::RowCache;
 use super::contents::CachedRead;
-use super::mirror::Moment;
+use super::mirror::{Moment, Voucher};
 
 /// The part of the [write lease](crate::store::write_lease) on which this server may rely.
 #[derive(Clone, Copy)]
@@ -25,17 +25,7 @@ pub(in crate::store) struct Exclusive {
     pub(in crate::store) until: Timestamp,
 }
 
-/// The conditions under which a mirror has missed no commit but those whose keys it lists.
-#[derive(Clone, Copy)]
-pub(super) struct Voucher {
-    /// It was refreshed for this timestamp,
-    pub(super) since: Timestamp,
-    /// and by a refresh with a higher number than this one.
-    pub(super) refreshes: u64,
-    /// The snapshot of the read, or a recent timestamp.
-    pub(super) now: Timestamp,
-}
-
+/// The commits of this server that its mirrors may not know of.
 #[derive(Default)]
 pub(in crate::store) struct OwnWrites(Mutex<State>);
 

@@ -4,8 +4,6 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 
-use super::contents::CachedRead;
-
 /// Maximum memory of the keys. It makes readers refresh long before the leader's journal is full.
 const BYTES_MAX: usize = 48 << 10;
 
@@ -26,8 +24,8 @@ impl Written {
         self.bytes
     }
 
-    pub(super) fn touch(&self, read: &impl CachedRead) -> bool {
-        read.touches(&self.keys)
+    pub(super) fn keys(&self) -> &BTreeMap<Bytes, u64> {
+        &self.keys
     }
 
     /// Whether it has all keys that the refresh with a number may have missed.
