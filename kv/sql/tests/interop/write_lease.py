@@ -10,7 +10,6 @@ import threading
 import time
 
 import pymysql
-
 from cluster import Cluster, query
 
 NOTICES = 50
