@@ -10,7 +10,7 @@ import threading
 import time
 
 import pymysql
-from cluster import Cluster, query
+from cluster import Cluster, Process, query
 
 NOTICES = 50
 # The errors of a connection whose server is killed.
@@ -21,14 +21,14 @@ versions, stop = itertools.count(1), threading.Event()
 published = [0] * NOTICES
 
 
-def look(db, rng):
+def look(db: object, rng: random.Random) -> None:
     known, first = list(published), rng.randrange(NOTICES)
     condition = rng.choice([f"= {first}", f"BETWEEN {first} AND {first + 3}"])
     for notice, version in query(db, f"SELECT * FROM notice WHERE id {condition}"):
         assert version >= known[notice], f"a stale read: notice {notice} is at {known[notice]}, not at {version}"
 
 
-def reader(server, rng):
+def reader(server: Process, rng: random.Random) -> None:
     while not stop.is_set():
         try:
             with server.connect() as db:
@@ -39,7 +39,7 @@ def reader(server, rng):
             stop.wait(0.05)
 
 
-def publish(server, rng, seconds):
+def publish(server: Process, rng: random.Random, seconds: float) -> bool:
     """Writes notices for a time. Returns whether the server holds the lease afterwards."""
     end = time.monotonic() + seconds
     with server.connect() as db:
@@ -48,10 +48,10 @@ def publish(server, rng, seconds):
             query(db, f"UPDATE notice SET version = {version} WHERE id = {notice}")
             published[notice] = version
             time.sleep(rng.uniform(0, 0.01))
-        return query(db, "SHOW STATUS LIKE 'Tinysql_row_cache_leased'")[0][1] == "1"
+        return ("Tinysql_row_cache_leased", "1") in query(db, "SHOW STATUS")
 
 
-def hand_over(holder, successor, rng):
+def hand_over(holder: Process, successor: Process, rng: random.Random) -> None:
     """Lets the successor write, while the holder goes on, is paused or is dead."""
     fault = rng.choice(["none", "pause", "pause", "kill"])
     if fault == "pause":
@@ -67,7 +67,7 @@ def hand_over(holder, successor, rng):
         holder.start()
 
 
-def run_terms(cluster, rng):
+def run_terms(cluster: Cluster, rng: random.Random) -> None:
     """Lets each server get the lease, and lose it to the other one. The pauses before further terms would be long."""
     servers = cluster.start(stores=3, servers=2)
     cluster.wait_for_copies()
@@ -89,7 +89,7 @@ def run_terms(cluster, rng):
             finished.result()
 
 
-def main(rng, seconds):
+def main(rng: random.Random, seconds: float) -> None:
     terms, end = 0, time.monotonic() + seconds
     while time.monotonic() < end:
         with Cluster() as cluster:
