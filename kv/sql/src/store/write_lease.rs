@@ -9,7 +9,7 @@
 //! ```
 //!
 //! Each server checks the record together with the version of the catalog, and acts on it at timestamps up to [`LEASE_MS`] later.
-//! Only timestamps are compared, so no stall and no clock can make a read stale. A server that only reads leaves the lease alone.
+//! Only timestamps are compared, so no stall and no clock can make a read stale. A server that never writes leaves the lease alone.
 //!
 //! Invariant: another server commits in a term only after it has seen the record replaced. So a holder that finds its term
 //! unchanged has missed no commit, however long ago it last looked.
