@@ -92,6 +92,11 @@ impl Error {
         matches!(self.kind, Kind::Conflict | Kind::SchemaChanged)
     }
 
+    /// Whether it is of a commit that may or may not have happened.
+    pub(crate) fn is_undetermined(&self) -> bool {
+        self.kind == Kind::Undetermined
+    }
+
     /// Whether it is due to the values of a row, and not to the state of the statement or of the cluster.
     pub(crate) fn is_of_row(&self) -> bool {
         use Kind::{Conflict, Interrupted, LockTimeout, SchemaChanged, Timeout, Unavailable};

@@ -9,7 +9,7 @@ use expr::program::Program;
 use super::edit::Editor;
 use crate::codec::key;
 use crate::codec::range::KeyRange;
-use crate::error::{Kind, Result, error};
+use crate::error::{Result, error};
 use crate::store::{Cursor, Outcome, Txn, TxnOptions};
 
 /// The number of keys of a range that one transaction works on.
@@ -138,7 +138,7 @@ impl Pass<'_> {
             match outcome.map(|it| self.editor.store.block_on(it).unwrap_or_else(lost)) {
                 Some(Ok(())) => {}
                 // Repeating it could copy its rows twice.
-                Some(Err(error)) if error.kind == Kind::Undetermined => return Err(error),
+                Some(Err(error)) if error.is_undetermined() => return Err(error),
                 _ => self.run_with_locks(part)?,
             }
         }

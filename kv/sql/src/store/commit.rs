@@ -16,7 +16,7 @@ use super::schema::Committing;
 use super::{Interrupt, Store};
 use crate::catalog::Table;
 use crate::codec::key;
-use crate::error::{Kind, Result, bail};
+use crate::error::{Error, Result, bail};
 
 /// Memory of writes in bytes up to which they are committed at once.
 const SMALL_BYTES_MAX: usize = 2 << 20;
@@ -93,8 +93,8 @@ impl Commit {
         match (self.is_small() && self.entry_locks == EntryLocks::None).then(|| self.lease(store)) {
             Some(Ok((lease, committing))) => {
                 self.inner.limit_lock_wait(self.lock_wait);
-                let writes = self.writes.page(&mut all_keys(), false, usize::MAX);
-                let admitted = writes.map(|it| admit_small(store, self.inner, it));
+                let admitted =
+                    dirty_entries(self.writes).map(|it| admit_small(store, self.inner, it));
                 store.spawn(async move {
                     let outcome = match admitted {
                         Ok((inner, writing)) => end(writing, inner.commit_under(lease).await),
@@ -129,9 +129,8 @@ impl Commit {
     }
 
     fn run_small(self, store: &Store, lease: Option<Lease>) -> Result<()> {
-        let Commit { mut inner, mut writes, entry_locks, interrupt, .. } = self;
-        let mut writes = writes.page(&mut all_keys(), false, usize::MAX)?;
-        writes.retain(|_, it| it.is_dirty);
+        let Commit { mut inner, writes, entry_locks, interrupt, .. } = self;
+        let writes = dirty_entries(writes)?;
         if entry_locks != EntryLocks::None {
             let newer = writes.keys().filter(|it| inner.has_locked_newer(it));
             let tables: BTreeSet<_> = newer.map(|it| key::table_of(it)).collect();
@@ -228,13 +227,18 @@ fn finish(store: &Store, mut commit: LargeCommit, mut batches: Batches) -> onesh
     finished
 }
 
-/// Hands the dirty entries to the client's transaction, and [admits](admit) it if one of them is of a table.
+fn dirty_entries(mut writes: Buffer) -> Result<BTreeMap<Bytes, Entry>> {
+    let mut entries = writes.page(&mut all_keys(), false, usize::MAX)?;
+    entries.retain(|_, it| it.is_dirty);
+    Ok(entries)
+}
+
+/// Hands dirty entries to the client's transaction, and [admits](admit) it if one of them is of a table.
 fn admit_small(
     store: &Store,
     mut inner: Transaction,
-    mut writes: BTreeMap<Bytes, Entry>,
+    writes: BTreeMap<Bytes, Entry>,
 ) -> (Transaction, Option<Writing>) {
-    writes.retain(|_, it| it.is_dirty);
     let keys = || (writes.len() <= LISTED_KEYS_MAX).then(|| writes.keys().cloned().collect());
     let is_of_table = writes.keys().any(|it| key::is_of_table(it));
     let writing = is_of_table.then(|| admit(store, &mut inner, keys));
@@ -260,7 +264,7 @@ fn admit(
 /// Returns the outcome of a commit, and tells the row cache.
 fn end<T>(writing: Option<Writing>, result: client::Result<T>) -> Result<()> {
     let outcome = outcome_of(result);
-    let is_known = !outcome.as_ref().is_err_and(|it| it.kind == Kind::Undetermined);
+    let is_known = !outcome.as_ref().is_err_and(Error::is_undetermined);
     writing.filter(|_| is_known).into_iter().for_each(Writing::end);
     outcome
 }

@@ -24,7 +24,7 @@ use client::{Cluster, Timestamp, Transaction, Transactions};
 use parking_lot::Mutex;
 
 use crate::catalog::{self, Catalog, History, Lessee, Object};
-use crate::error::{Kind, Result};
+use crate::error::{Error, Result};
 
 /// Pause after a revocation that the cluster has not executed, as when its disks are full.
 const RETRY_PAUSE: Duration = Duration::from_secs(2);
@@ -154,7 +154,7 @@ impl State {
 
 impl Committing {
     pub(in crate::store) fn end(mut self, outcome: &Result<()>) {
-        self.is_known = !outcome.as_ref().is_err_and(|it| it.kind == Kind::Undetermined);
+        self.is_known = !outcome.as_ref().is_err_and(Error::is_undetermined);
     }
 }
 
