@@ -40,6 +40,10 @@ pub(crate) struct Remote {
 
 struct State {
     now: Micros,
+    /// The time until which it does nothing.
+    stalled_until: Micros,
+    /// The time for which its clock has stood still.
+    clock_lag: Micros,
     stores: u64,
     /// The store that is asked, and the one that leads the schedulers.
     favourites: [Place; 2],
@@ -72,6 +76,8 @@ impl Remote {
     pub(crate) fn new(stores: u64, mut rng: SmallRng) -> Remote {
         let state = State {
             now: 0,
+            stalled_until: 0,
+            clock_lag: 0,
             stores,
             favourites: [rng.random_range(1..=stores); 2],
             rng,
@@ -124,6 +130,17 @@ impl Remote {
         if let Some(wait) = self.state().waits.get_mut(&number) {
             *wait = wait.take().or(Some(event));
         }
+    }
+
+    /// Stops the process for a time, as a signal does. The pause of a virtual machine also stops its clock.
+    pub(crate) fn stall(&self, time: Micros, stops_clock: bool) {
+        let mut state = self.state();
+        state.stalled_until = state.now + time;
+        state.clock_lag += if stops_clock { time } else { 0 };
+    }
+
+    pub(crate) fn is_stalled(&self, now: Micros) -> bool {
+        now < self.state().stalled_until
     }
 
     /// Ends all tasks where they are.
@@ -261,7 +278,8 @@ impl Cluster for Remote {
     }
 
     fn clock(&self) -> Option<Duration> {
-        Some(Duration::from_micros(self.now()))
+        let state = self.state();
+        Some(Duration::from_micros(state.now - state.clock_lag))
     }
 
     fn sleep(&self, longest: Duration) -> Pending<'_, ()> {

@@ -1,4 +1,4 @@
-//! Clients with transactions: what their tasks want becomes events, and now and then one of them dies.
+//! Clients with transactions: what their tasks want becomes events, and now and then one of them stalls or dies.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, PoisonError};
@@ -14,7 +14,7 @@ use crate::invariants::Broken;
 use crate::network::{FIRST_CLIENT, Place};
 use crate::outcome::Failure;
 use crate::process::Process;
-use crate::queue::Micros;
+use crate::queue::{MILLI, Micros};
 use crate::random::{mix, stream};
 use crate::txn::collections::CollectionsProgram;
 use crate::txn::history::Outcome;
@@ -30,6 +30,9 @@ const FIRST: Place = FIRST_CLIENT + 1000;
 const DEATHS: u32 = 150;
 const STURDY_DEATHS: u32 = 10_000;
 
+/// A SQL server stalls at one in this many requests.
+const STALLS: u32 = 400;
+
 /// All clients with transactions, and what they saw.
 pub(super) struct Transactions {
     seed: u64,
@@ -44,6 +47,7 @@ pub(super) struct Transactions {
     programs: BTreeMap<u64, Bytes>,
     log: Log,
     rng: SmallRng,
+    stalls: SmallRng,
 }
 
 /// The process at a place.
@@ -87,6 +91,7 @@ impl Transactions {
             programs,
             log: Log::default(),
             rng,
+            stalls: stream(seed, "stalls of clients", 0),
         }
     }
 
@@ -180,7 +185,8 @@ impl<P: Process> World<'_, P> {
     /// Lets the tasks of a client go on, and does what they want.
     fn poll(&mut self, place: Place) {
         let now = self.queue.now();
-        let Some(client) = self.transactions.clients.get_mut(&place) else { return };
+        let client = self.transactions.clients.get_mut(&place);
+        let Some(client) = client.filter(|it| !it.remote.is_stalled(now)) else { return };
         let life = client.life;
         let deaths =
             if P::has_sturdy_clients(&self.scenario.features) { STURDY_DEATHS } else { DEATHS };
@@ -194,9 +200,11 @@ impl<P: Process> World<'_, P> {
                     if let Some(client) = self.transactions.clients.get_mut(&place) {
                         client.calls.insert(call, number);
                     }
+                    let held = self.maybe_stall(place);
                     if let Some(delay) = self.network.send(now, place, store).delays[0] {
                         self.transactions.programs.extend(program.map(|it| (call, it)));
-                        self.queue.add(delay, Event::Request { client: place, store, call, ask });
+                        let request = Event::Request { client: place, store, call, ask };
+                        self.queue.add(held + delay, request);
                     }
                     if !self.peace && self.transactions.rng.random_ratio(1, deaths) {
                         self.note(place, true, || "dies".to_owned());
@@ -207,6 +215,24 @@ impl<P: Process> World<'_, P> {
             };
             self.queue.add(time, Event::TimeOver { client: place, life, number });
         }
+    }
+
+    /// Now and then stops a SQL server just before or after it sends a request, often for longer than its leases last.
+    /// Returns the time for which that holds the request back.
+    fn maybe_stall(&mut self, place: Place) -> Micros {
+        let Transactions { clients, has_sql, stalls, .. } = &mut self.transactions;
+        let TxnClient { remote, life, .. } = &clients[&place];
+        let may_stall = *has_sql && !self.peace && !remote.is_stalled(self.queue.now());
+        if !may_stall || !stalls.random_ratio(1, STALLS) {
+            return 0;
+        }
+        let time = (40 * MILLI) << stalls.random_range(0..6);
+        let (stops_clock, holds_request): (bool, bool) = stalls.random();
+        remote.stall(time, stops_clock);
+        // No task waits for the number 0.
+        self.queue.add(time, Event::TimeOver { client: place, life: *life, number: 0 });
+        self.note(place, true, || format!("stalls for {} ms", time / MILLI));
+        if holds_request { time } else { 0 }
     }
 
     /// Handles a client's timeout or the end of its sleep.

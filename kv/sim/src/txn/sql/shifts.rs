@@ -1,6 +1,6 @@
 //! SQL servers that take turns to write, so that one of them often holds the write lease: [`Shifts`].
 //!
-//! In each shift one server is on duty. Its predecessor goes on reading for a moment, and any server may intrude with a write.
+//! In each shift one server is on duty, and writes often or seldom. Its predecessor goes on reading for a moment, and any server may intrude with a write.
 
 use client::{Transactions, TxnOptions};
 
@@ -17,8 +17,12 @@ const SHIFT: Micros = 3 * SECOND;
 /// Time for which a server still reads after its shift.
 const OVERLAP: Micros = SECOND / 2;
 
+/// The server on duty writes in one turn of one of these numbers. One that writes often also refreshes its cache often,
+/// which would hide a missed commit.
+const WRITES: [u64; 2] = [5, 200];
+
 /// A server that is off duty writes in one turn of this many.
-const INTRUSIONS: u64 = 2000;
+const INTRUSIONS: u64 = 1000;
 
 /// The key of the write lease.
 const WRITER_KEY: &str = "m_writer";
@@ -39,7 +43,8 @@ impl Shifts {
         let mut this = SqlProgram::start(program, &ROW_CACHES[2..]).await;
         while !host.is_closing() {
             let is_on_duty = self.is_on_duty(host.now());
-            let turn = if host.random(if is_on_duty { 5 } else { INTRUSIONS }) == 0 {
+            let writes = WRITES[(mix(!self.seed, host.now() / SHIFT) % 2) as usize];
+            let turn = if host.random(if is_on_duty { writes } else { INTRUSIONS }) == 0 {
                 this.write().await
             } else if is_on_duty || self.is_on_duty(host.now().saturating_sub(OVERLAP)) {
                 this.look().await
