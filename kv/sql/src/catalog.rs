@@ -38,7 +38,7 @@ use crate::error::{Error, Result, bail, error};
 pub(crate) use foreign_key::{Action, ForeignKey};
 pub(crate) use history::{HISTORY_KEY, History};
 pub(crate) use references::{Link, Parent, References};
-pub(crate) use statistics::{AllStatistics, Distribution, Statistics};
+pub(crate) use statistics::{AllStatistics, Distribution, Sizes, Statistics};
 pub(crate) use table::{Check, Column, Generated, Index, IndexState, Limits, PartStyle, Table};
 pub(crate) use user::{AccountName, Level, Password, Privilege, User};
 

@@ -147,8 +147,8 @@ impl Instance {
         Ok(self.garbage.remove(&editor)?)
     }
 
-    /// Reads the statistics that other servers have gathered, and analyzes the tables whose statistics the planner needs,
-    /// if they are missing or old.
+    /// Reads the statistics that other servers have gathered, and analyzes the tables whose statistics the planner needs
+    /// or a user has looked at, if they are missing or old.
     ///
     /// # Errors
     /// The cluster cannot be reached. It can be repeated at any time.

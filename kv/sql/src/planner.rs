@@ -131,8 +131,8 @@ pub(crate) struct Planner<'a> {
     loaded: Vec<Arc<Field>>,
     /// The columns that the `WHERE` of the innermost query equates with text.
     equalities: system::Equalities,
-    /// The slots of the `AUTO_INCREMENT` counters of `information_schema` that were left null; `None` if they are fetched.
-    omitted_counters: Option<Vec<Slot>>,
+    /// The slots of the [figures](system) of `information_schema` that were not asked for; `None` if they are fetched.
+    omitted_figures: Option<Vec<Slot>>,
     /// The innermost view whose query is being planned.
     view: Option<&'a View>,
     /// Whether an expression of a table's definition is being planned.
@@ -172,7 +172,7 @@ impl<'a> Planner<'a> {
             inserted: None,
             loaded: Vec::new(),
             equalities: Vec::new(),
-            omitted_counters: None,
+            omitted_figures: None,
             view: None,
             is_in_catalog: false,
             expansion: None,

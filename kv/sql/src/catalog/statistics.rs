@@ -25,8 +25,17 @@ pub(crate) type AllStatistics = BTreeMap<u64, Arc<Statistics>>;
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Statistics {
     pub(crate) rows: u64,
+    /// `None` if a server of an older version has gathered them.
+    pub(crate) bytes: Option<Sizes>,
     /// By the id of the column.
     pub(crate) columns: BTreeMap<u32, Distribution>,
+}
+
+/// The bytes of the keys and values of a table, in one version and one copy.
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Sizes {
+    pub(crate) of_rows: u64,
+    pub(crate) of_indexes: u64,
 }
 
 /// The values of a column.

@@ -64,8 +64,8 @@ impl Planner<'_> {
                 return Ok(statement);
             }
             let shared_ctes = [&self.shared_ctes[..], &self.redrawn_ctes, &repeated].concat();
-            let omitted_counters = self.omitted_counters.as_ref().map(|_| Vec::new());
-            *self = Planner { shared_ctes, omitted_counters, ..Planner::new(self.environment) };
+            let omitted_figures = self.omitted_figures.as_ref().map(|_| Vec::new());
+            *self = Planner { shared_ctes, omitted_figures, ..Planner::new(self.environment) };
         }
     }
 

@@ -1,7 +1,8 @@
 //! Tables of `information_schema` in a query. Tools ask about one table at a time, so only its rows are computed.
 //!
-//! The rows are constants of the plan, so they are needed before it is known which columns are read. The counters of
-//! `AUTO_INCREMENT` cost a transaction: a statement is planned without them, and once more if it turns out to read them.
+//! The rows are constants of the plan, so they are needed before it is known which columns are read. The *figures* of
+//! tables have a price: their counters take a transaction, and their sizes must be gathered. So a statement is planned without them,
+//! and once more if it turns out to read one.
 
 use std::sync::Arc;
 
@@ -11,8 +12,12 @@ use crate::error::Result;
 use crate::plan::{Expr, Query, Statement};
 use crate::syntax::ast::{self, Comparison};
 
-/// The column of `TABLES` that shows a counter.
-const COUNTER: &str = "AUTO_INCREMENT";
+/// The columns that show figures.
+const FIGURES: [&str; 5] =
+    ["AUTO_INCREMENT", "TABLE_ROWS", "AVG_ROW_LENGTH", "DATA_LENGTH", "INDEX_LENGTH"];
+
+/// A further column of numbers that may all be null.
+const CARDINALITY: &str = "CARDINALITY";
 
 /// The columns and rows of a table of `information_schema`.
 pub(crate) type SystemTable = (Vec<&'static str>, Vec<Vec<Value>>);
@@ -24,8 +29,8 @@ pub(super) type Equalities = Vec<(Vec<String>, Vec<String>)>;
 #[derive(Debug, Default)]
 pub(crate) struct Subjects {
     equalities: Vec<(String, Vec<String>)>,
-    /// Whether the counters of `AUTO_INCREMENT` must be fetched.
-    pub(crate) has_counters: bool,
+    /// Whether the figures of tables must be fetched.
+    pub(crate) has_figures: bool,
 }
 
 impl Subjects {
@@ -42,14 +47,14 @@ impl Subjects {
 }
 
 impl<'a> Planner<'a> {
-    /// Creates a planner that leaves the counters null. Its plan is valid unless [`Planner::lacks_counters`].
-    pub(crate) fn without_counters(environment: Environment<'a>) -> Planner<'a> {
-        Planner { omitted_counters: Some(Vec::new()), ..Planner::new(environment) }
+    /// Creates a planner that asks for no figures. Its plan is valid unless [`Planner::lacks_figures`].
+    pub(crate) fn without_figures(environment: Environment<'a>) -> Planner<'a> {
+        Planner { omitted_figures: Some(Vec::new()), ..Planner::new(environment) }
     }
 
-    /// Whether the planned statement reads a counter that was left null.
-    pub(crate) fn lacks_counters(&self, statement: &Statement) -> bool {
-        self.omitted_counters.as_ref().filter(|it| !it.is_empty()).is_some_and(|omitted| {
+    /// Whether the planned statement reads a figure that it has not asked for.
+    pub(crate) fn lacks_figures(&self, statement: &Statement) -> bool {
+        self.omitted_figures.as_ref().filter(|it| !it.is_empty()).is_some_and(|omitted| {
             let is_read = statement.read_slots(self.slots);
             omitted.iter().any(|slot| is_read[*slot])
         })
@@ -96,7 +101,7 @@ impl<'a> Planner<'a> {
             _ => None,
         });
         let subjects =
-            Subjects { equalities: own.collect(), has_counters: self.omitted_counters.is_none() };
+            Subjects { equalities: own.collect(), has_figures: self.omitted_figures.is_none() };
         let Some((columns, rows)) = (self.environment.system_table)(name, &subjects)? else {
             return Ok(None);
         };
@@ -106,10 +111,12 @@ impl<'a> Planner<'a> {
         let mut query = self.values(&columns, rows)?;
         for field in query.fields.iter_mut().map(Arc::make_mut) {
             (field.strength, field.keeps_name) = (ast::Strength::System, true);
-            if field.name == COUNTER {
-                // The type must not depend on whether the values are there.
+            // The types must not depend on whether the values are there.
+            if FIGURES.contains(&&*field.name) {
                 field.ty = Type::UNSIGNED;
-                self.omitted_counters.iter_mut().for_each(|it| it.push(field.slot));
+                self.omitted_figures.iter_mut().for_each(|it| it.push(field.slot));
+            } else if field.name == CARDINALITY {
+                field.ty = Type::UNSIGNED;
             }
         }
         Ok(Some(query))

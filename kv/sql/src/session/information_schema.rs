@@ -2,6 +2,7 @@
 
 mod objects;
 mod privileges;
+mod sizes;
 
 use std::collections::BTreeMap;
 
@@ -25,7 +26,7 @@ enum Source {
     /// It can be read while the cluster is down.
     Server(fn(&Session) -> Rows),
     Catalog(fn(&Visible<'_>) -> Rows),
-    /// The catalog, and the counters of `AUTO_INCREMENT` if the statement reads them.
+    /// The catalog, and the counters of `AUTO_INCREMENT` if the statement reads a figure.
     Tables,
     Empty,
 }
@@ -270,6 +271,7 @@ impl Session {
         let tables = if is_temporary { &self.temporary } else { &catalog.tables };
         Ok(rows(&Visible {
             catalog: &catalog,
+            statistics: &self.instance.store.statistics.all(),
             user,
             zone: self.settings().zone,
             databases: databases
@@ -293,8 +295,9 @@ impl Session {
     }
 
     fn table_rows(&self, visible: &Visible<'_>, subjects: &Subjects) -> Result<Rows> {
-        let next_ids =
-            self.next_ids(visible.tables.iter().copied().filter(|_| subjects.has_counters))?;
+        let figured = visible.tables.iter().copied().filter(|_| subjects.has_figures);
+        figured.clone().for_each(|it| self.instance.store.statistics.show(it.id));
+        let next_ids = self.next_ids(figured)?;
         let own = TABLES.iter().map(|it| row!["def", INFORMATION_SCHEMA, it.0, "SYSTEM VIEW"]);
         Ok(objects::tables(visible, &next_ids).into_iter().chain(own).collect())
     }

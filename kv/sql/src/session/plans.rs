@@ -212,9 +212,9 @@ fn limited(data: &Data, count: u64) -> Option<Data> {
 
 /// Returns the plan of a statement, and its size.
 fn plan(environment: Environment<'_>, data: &Data) -> Result<(Planned, usize)> {
-    let mut planner = Planner::without_counters(environment);
+    let mut planner = Planner::without_figures(environment);
     let mut statement = planner.statement(data)?;
-    if planner.lacks_counters(&statement) {
+    if planner.lacks_figures(&statement) {
         planner = Planner::new(environment);
         statement = planner.statement(data)?;
     }

@@ -1,7 +1,7 @@
 //! Gathers the statistics of tables, and shares them with the other servers.
 //!
-//! A table is analyzed on request, or when the planner has asked for its statistics and they are missing, old, or lack a
-//! column.
+//! A table is analyzed on request, or when the planner or a user has asked for its statistics and they are missing, old, or
+//! lack a column.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -12,7 +12,7 @@ use parking_lot::Mutex;
 use proto::txn::keys::encode_key;
 
 use super::{Cursor, Store, Txn, TxnOptions};
-use crate::catalog::{AllStatistics, Distribution, Statistics, Table};
+use crate::catalog::{AllStatistics, Distribution, Sizes, Statistics, Table};
 use crate::codec::key;
 use crate::codec::range::KeyRange;
 use crate::error::Result;
@@ -36,8 +36,14 @@ pub(crate) struct Known {
     changes: Mutex<BTreeMap<u64, u64>>,
     /// Tables that this server has analyzed.
     analyzed: Mutex<BTreeSet<u64>>,
-    /// Tables for which the planner has had a choice.
+    /// Tables for which the planner has had a choice, or whose size was shown.
     wanted: Mutex<BTreeSet<u64>>,
+}
+
+/// A row of a sample.
+struct Sampled {
+    cells: Vec<Option<Vec<u8>>>,
+    bytes: Sizes,
 }
 
 impl Known {
@@ -48,6 +54,14 @@ impl Known {
     /// Keeps the statistics of a table up to date from now on.
     pub(crate) fn want(&self, table: u64) {
         self.wanted.lock().insert(table);
+    }
+
+    /// Keeps them up to date for a user, who would also notice the few changes of a small table.
+    pub(crate) fn show(&self, table: u64) {
+        self.want(table);
+        if self.changes.lock().get(&table).is_some_and(|it| *it > 0) {
+            self.analyzed.lock().remove(&table);
+        }
     }
 
     pub(super) fn note_changes(&self, written: &BTreeMap<u64, u64>) {
@@ -68,6 +82,7 @@ impl Known {
         let changes = self.changes.lock().get(&table.id).copied().unwrap_or(0);
         let is_old = |it: &Arc<Statistics>| {
             changes >= CHANGES_MIN.max(it.rows / 2)
+                || it.bytes.is_none()
                 || table.columns.iter().any(|column| !it.columns.contains_key(&column.id))
                 // Writes before a restart are not counted. A table that is still small is cheap to read.
                 || it.rows < CHANGES_MIN && !self.analyzed.lock().contains(&table.id)
@@ -143,6 +158,19 @@ impl Store {
     }
 }
 
+impl Sampled {
+    fn new(table: &Table, key: &[u8], stored: &[u8]) -> Result<Sampled> {
+        let row = table.decode_row(stored)?;
+        let handle_bytes = key.len() - key::ROW_PREFIX_BYTES;
+        let entries = table.indexes.iter().map(|it| table.index_key(it, &row, key).len());
+        let bytes = Sizes {
+            of_rows: (key.len() + stored.len()) as u64,
+            of_indexes: entries.map(|it| (it + handle_bytes) as u64).sum(),
+        };
+        Ok(Sampled { cells: row.iter().map(Distribution::sampled).collect(), bytes })
+    }
+}
+
 /// Reads a table once. Whenever the sample is full it is halved, and the stores send half as many rows from then on.
 fn sample(txn: &mut Txn, table: &Table) -> Result<Statistics> {
     let mut cursor = Cursor::new(KeyRange::with_prefix(key::row_key(table.id, &[])), false, None);
@@ -152,11 +180,9 @@ fn sample(txn: &mut Txn, table: &Table) -> Result<Statistics> {
     while let Some(pairs) = cursor.next_page(txn)? {
         for (key, stored) in pairs {
             txn.options.interrupt.check()?;
-            let key = encode_key(&key);
-            if is_sampled(&key, program.sampling) {
-                let cells: Vec<_> =
-                    table.decode_row(&stored)?.iter().map(Distribution::sampled).collect();
-                rows.push((key, cells));
+            let encoded = encode_key(&key);
+            if is_sampled(&encoded, program.sampling) {
+                rows.push((encoded, Sampled::new(table, &key, &stored)?));
             }
             if rows.len() > rows_max {
                 program.sampling += 1;
@@ -167,8 +193,12 @@ fn sample(txn: &mut Txn, table: &Table) -> Result<Statistics> {
     }
     let count = (rows.len() as u64) << program.sampling;
     let columns = table.columns.iter().enumerate().map(|(at, column)| {
-        let values = rows.iter().filter_map(|(_, cells)| cells[at].as_deref()).collect();
+        let values = rows.iter().filter_map(|(_, row)| row.cells[at].as_deref()).collect();
         (column.id, Distribution::new(values, rows.len(), count))
     });
-    Ok(Statistics { rows: count, columns: columns.collect() })
+    let total = |part: fn(Sizes) -> u64| {
+        rows.iter().map(|(_, row)| part(row.bytes)).sum::<u64>() << program.sampling
+    };
+    let bytes = Sizes { of_rows: total(|it| it.of_rows), of_indexes: total(|it| it.of_indexes) };
+    Ok(Statistics { rows: count, bytes: Some(bytes), columns: columns.collect() })
 }

@@ -32,6 +32,7 @@ mod schema_change;
 mod scripts;
 mod shapes;
 mod show;
+mod sizes;
 mod spellings;
 mod star_joins;
 mod stored;

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use super::{Rows, row};
-use crate::catalog::{Catalog, Column, Name, Table, User, View};
+use super::{Rows, row, sizes};
+use crate::catalog::{AllStatistics, Catalog, Column, Name, Table, User, View};
 use crate::datum::{Collation, Length, Type, Value, Zone};
 use crate::session::describe::{Preset, definer, expression, security};
 
@@ -12,6 +12,7 @@ const NULL: Value = Value::Null;
 /// The objects that a query asks about, and on which the user has a privilege.
 pub(super) struct Visible<'a> {
     pub(super) catalog: &'a Catalog,
+    pub(super) statistics: &'a AllStatistics,
     pub(super) user: &'a User,
     pub(super) zone: Zone,
     pub(super) databases: Vec<(&'a str, Collation)>,
@@ -42,13 +43,14 @@ pub(super) fn schemata(visible: &Visible<'_>) -> Rows {
         .collect()
 }
 
-/// Sizes and times are unknown. `next_ids` has the next values of `AUTO_INCREMENT`, by counter.
+/// Times are unknown. `next_ids` has the next values of `AUTO_INCREMENT`, by counter.
 pub(super) fn tables(visible: &Visible<'_>, next_ids: &BTreeMap<u64, u64>) -> Rows {
     let tables = visible.tables.iter().map(|it| {
         let next_id = next_ids.get(&it.counter_id).copied();
         let rest =
             row![next_id, NULL, NULL, NULL, it.collation.name(), NULL, "", &*it.comment, it.id];
-        about(&it.name, [row!["BASE TABLE", "InnoDB", 10, "Dynamic"], vec![NULL; 6], rest].concat())
+        let kind = row!["BASE TABLE", "InnoDB", 10, "Dynamic"];
+        about(&it.name, [kind, sizes::of_table(visible.statistics, it), rest].concat())
     });
     let view =
         [row!["VIEW", NULL, NULL, NULL], vec![NULL; 10], row![NULL, NULL, NULL, "VIEW"]].concat();
@@ -57,7 +59,10 @@ pub(super) fn tables(visible: &Visible<'_>, next_ids: &BTreeMap<u64, u64>) -> Ro
 
 /// A table without partitions has one row, which names none.
 pub(super) fn partitions(visible: &Visible<'_>) -> Rows {
-    visible.tables.iter().map(|it| about(&it.name, Vec::new())).collect()
+    let partition = |it: &&Table| {
+        about(&it.name, [vec![NULL; 9], sizes::of_table(visible.statistics, it)].concat())
+    };
+    visible.tables.iter().map(partition).collect()
 }
 
 pub(super) fn views(visible: &Visible<'_>) -> Rows {
@@ -196,6 +201,7 @@ pub(super) fn statistics(visible: &Visible<'_>) -> Rows {
                     .as_ref()
                     .filter(|it| it.is_hidden)
                     .map(|it| expression(table, &it.expression));
+                let (first, is_whole) = (&columns[..number], number == columns.len());
                 let rest = row![
                     !is_unique,
                     exact(&table.name.database),
@@ -203,7 +209,7 @@ pub(super) fn statistics(visible: &Visible<'_>) -> Rows {
                     number,
                     source.is_none().then_some(&*column.name),
                     if style.is_descending { "D" } else { "A" },
-                    NULL,
+                    sizes::cardinality(visible.statistics, table, first, is_unique && is_whole),
                     style.prefix,
                     NULL,
                     if column.is_not_null { "" } else { "YES" },
