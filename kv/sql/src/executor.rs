@@ -135,6 +135,8 @@ pub(crate) struct Executor<'a> {
     ahead: HashMap<(*const Scan, usize), fetched::Ahead>,
     /// The scans whose lookups are too long to be fetched whole, and get their [first pages](first_pages).
     long_scans: HashMap<*const Scan, first_pages::Begun>,
+    /// For the conditions of a filter, where its [last batch](ahead) begins.
+    splits: HashMap<*const [Expr], Option<usize>>,
     is_rehearsing: bool,
     idle: fetched::Idle,
     join_filters: join_filter::JoinFilters,
@@ -193,6 +195,7 @@ impl<'a> Executor<'a> {
             lookups: HashMap::new(),
             ahead: HashMap::new(),
             long_scans: HashMap::new(),
+            splits: HashMap::new(),
             is_rehearsing: false,
             idle: fetched::Idle::default(),
             join_filters: join_filter::JoinFilters::default(),
@@ -265,7 +268,7 @@ impl<'a> Executor<'a> {
         mut visit: impl FnMut(&mut Self) -> Result<()>,
     ) -> Result<()> {
         let visit = &mut |executor: &mut Self| visit(executor).map(|()| true);
-        self.run_ahead(plan, &[], &lookups_in(exprs), visit).map(drop)
+        self.run_ahead(plan, &lookups_in(exprs), visit).map(drop)
     }
 
     /// Calls `produce` for each element until it returns false, and returns whether it never did.

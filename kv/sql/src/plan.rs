@@ -29,6 +29,7 @@ pub(crate) use self::expr::{
 pub(crate) use self::lookups::{Lookup, RANKS, lookups_in};
 pub(crate) use self::pushed::{TOP_ROWS_MAX, is_pushable};
 pub(crate) use self::scan::{Leap, Reduction, Scan};
+pub(crate) use self::usage::have_effects;
 pub(crate) use ::expr::Slot;
 pub(crate) use write::{Insert, Selection, Statement, Target};
 

@@ -10,6 +10,8 @@
 
 use std::ptr;
 
+use foldhash::HashSet;
+
 use super::fetched::{Ahead, Needs, PAIRS_MAX, is_full};
 use super::join_filter::Filterable;
 use super::memory::Reservation;
@@ -17,11 +19,14 @@ use super::rehearsal::Rehearsed;
 use super::{Consumer, Executor, Partials, first_pages, runtime_filter};
 use crate::datum::Value;
 use crate::error::{Error, Result};
-use crate::plan::{Expr, Lookup, Plan, RANKS, Scan, Slot};
+use crate::plan::{Expr, Lookup, Plan, RANKS, Scan, Slot, has_subquery, have_effects, lookups_in};
 
 /// Rows of the first batch, unless the query has a limit. Each further batch is four times as large.
 const BATCH_FIRST: usize = 32;
 const BATCH_MAX: usize = 512;
+
+/// Maximum number of batches that the rows of one filter pass in turn.
+const BATCHES_MAX: usize = 4;
 
 /// Number of pairs that a fetch of long ranges aims at.
 const FETCHED_PAIRS: usize = PAIRS_MAX * BATCH_MAX;
@@ -77,15 +82,44 @@ impl<'a> Executor<'a> {
         })
     }
 
-    /// Passes on the rows of a plan that satisfy some conditions, to a consumer that makes `lookups` for each.
+    /// Passes on the rows of a plan to a consumer that makes `lookups` for each.
     pub(super) fn run_ahead(
         &mut self,
         input: &Plan,
-        conditions: &[Expr],
         lookups: &[Lookup<'_>],
         consume: Consumer<'_, 'a>,
     ) -> Result<bool> {
-        self.run_batched(input, conditions, (lookups, None), consume)
+        self.run_batched(input, &[], (lookups, None), consume)
+    }
+
+    /// Filters rows, and fetches the lookups of subqueries for those that pass the conditions before them.
+    pub(super) fn filter_with_subqueries(
+        &mut self,
+        input: &Plan,
+        conditions: &[Expr],
+        consume: Consumer<'_, 'a>,
+    ) -> Result<bool> {
+        let split = (!self.is_rehearsing).then(|| self.split(input, conditions)).flatten();
+        let Some((early, late)) = split.map(|at| conditions.split_at(at)) else {
+            return self.filter(input, conditions, consume);
+        };
+        self.run_batched(input, early, (&lookups_in(late), None), &mut |executor| {
+            Ok(!executor.passes(late)? || consume(executor)?)
+        })
+    }
+
+    /// Returns the number of conditions that a row passes before it enters the last batch; `None` if they make no lookups.
+    fn split(&mut self, input: &Plan, conditions: &[Expr]) -> Option<usize> {
+        let slots = self.slots.len();
+        let find = || {
+            let first = conditions.iter().position(|it| !lookups_in([it]).is_empty())?;
+            // Under a limit, filling a later batch could take many more rows than are needed.
+            let later =
+                input.expected().is_none().then(|| last_batched(&conditions[first..], slots));
+            Some(first + later.unwrap_or(0))
+        };
+        let has_subqueries = conditions.iter().any(has_subquery);
+        has_subqueries.then(|| *self.splits.entry(conditions).or_insert_with(find))?
     }
 
     fn run_batched<'p>(
@@ -101,7 +135,7 @@ impl<'a> Executor<'a> {
             || conditions.iter().any(Expr::is_volatile)
             || !input.may_run_ahead(self.slots.len())
         {
-            return self.filter(input, conditions, consume);
+            return self.filter_with_subqueries(input, conditions, consume);
         }
         let mut batch = Batch {
             lookups,
@@ -118,7 +152,7 @@ impl<'a> Executor<'a> {
             memory: self.memory.sibling(),
         };
         let ended =
-            self.filter(input, conditions, &mut |executor| executor.hold(&mut batch, consume));
+            self.filter_with_subqueries(input, conditions, &mut |it| it.hold(&mut batch, consume));
         if let Some(table) = batch.filterable {
             self.filter_table(table, |slot| {
                 let at = batch.slots.iter().position(|it| *it == slot)?;
@@ -289,6 +323,20 @@ impl<'a> Executor<'a> {
         self.warnings.truncate(warnings);
         needs
     }
+}
+
+/// Returns the position of the last condition that should get a batch of its own, with the rows that pass those before it.
+fn last_batched(conditions: &[Expr], slots: usize) -> usize {
+    let is_separable = |at: &usize| {
+        let (early, late) = conditions.split_at(*at);
+        // Each batch would drop the pairs that the other has fetched for a shared subquery.
+        let scans: HashSet<*const Scan> =
+            lookups_in(early).iter().map(|it| ptr::from_ref(it.scan)).collect();
+        !have_effects(early, slots)
+            && !lookups_in(late).iter().any(|it| scans.contains(&ptr::from_ref(it.scan)))
+    };
+    let later = (1..conditions.len()).filter(|at| !lookups_in([&conditions[*at]]).is_empty());
+    later.take(BATCHES_MAX - 1).filter(is_separable).last().unwrap_or(0)
 }
 
 /// Returns the key under which the pairs of a lookup are kept.

@@ -79,7 +79,7 @@ impl<'a> Executor<'a> {
     ) -> Result<bool> {
         let mut open: Option<Groups<'_>> = None;
         let (lookups, mut key) = (lookups_in(evaluated(keys, calls)), Vec::new());
-        let wants_more = self.run_ahead(input, &[], &lookups, &mut |executor| {
+        let wants_more = self.run_ahead(input, &lookups, &mut |executor| {
             let partials = executor.partials.take();
             executor.write_key(keys, &mut key)?;
             if let Some(ended) = open.take_if(|it| it.number_of(&key).is_none()) {

@@ -177,7 +177,7 @@ impl Executor<'_> {
         let (earlier, mut sorter) = (std::mem::take(&mut self.scanned_tables), None);
         let mut buffer = Vec::new();
         let (Size::InMemory(count_max) | Size::AtMost(count_max)) = size;
-        let ended = self.run_ahead(plan, &[], &lookups_in(keys.0), &mut |executor| {
+        let ended = self.run_ahead(plan, &lookups_in(keys.0), &mut |executor| {
             let combined = executor.partials.take();
             let key = executor.hash_key_of(keys, &mut buffer)?;
             let spills = match size {

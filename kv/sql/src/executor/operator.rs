@@ -101,7 +101,7 @@ impl<'a> Executor<'a> {
             }
             Operator::Rollup(keys) => {
                 let lookups = lookups_in(operator.exprs());
-                self.run_ahead(input, &[], &lookups, &mut |executor| {
+                self.run_ahead(input, &lookups, &mut |executor| {
                     executor.multiplying(|it, consume| it.roll_up(keys, consume), consume)
                 })
             }
@@ -127,29 +127,13 @@ impl<'a> Executor<'a> {
     ) -> Result<bool> {
         let exprs = || columns.iter().map(|(_, expr)| expr);
         let mut values = Vec::with_capacity(columns.len());
-        self.run_ahead(input, &[], &lookups_in(exprs()), &mut |executor| {
+        self.run_ahead(input, &lookups_in(exprs()), &mut |executor| {
             executor.eval_into(exprs(), &mut values)?;
             columns
                 .iter()
                 .zip(values.drain(..))
                 .for_each(|((slot, _), value)| executor.slots[*slot] = value);
             consume(executor)
-        })
-    }
-
-    /// Filters rows, and fetches the lookups of subqueries for those that pass the conditions before them.
-    fn filter_with_subqueries(
-        &mut self,
-        input: &Plan,
-        conditions: &[Expr],
-        consume: Consumer<'_, 'a>,
-    ) -> Result<bool> {
-        let Some(at) = conditions.iter().position(|it| !lookups_in([it]).is_empty()) else {
-            return self.filter(input, conditions, consume);
-        };
-        let (early, late) = conditions.split_at(at);
-        self.run_ahead(input, early, &lookups_in(late), &mut |executor| {
-            Ok(!executor.passes(late)? || consume(executor)?)
         })
     }
 

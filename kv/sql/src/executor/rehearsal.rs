@@ -6,8 +6,13 @@
 //!
 //! A rehearsal leaves no trace: it takes no lock, and its cached rows, warnings and errors are dropped.
 
+use std::collections::hash_map::Entry;
+
+use foldhash::{HashMap, HashMapExt};
+
 use super::fetched::Needs;
 use super::{Consumer, Executor};
+use crate::codec::key;
 use crate::datum::Value;
 use crate::error::{Error, Result};
 use crate::plan::{Lookup, Plan, Slot};
@@ -26,10 +31,11 @@ pub(super) enum Rehearsed {
 }
 
 impl<'a> Executor<'a> {
-    /// Collects the reads that a lookup is going to make for some rows of these slots.
+    /// Collects the reads that a lookup is going to make for some rows of these slots. Rows that would make the same
+    /// ones are rehearsed once.
     pub(super) fn rehearse<'r>(
         &mut self,
-        Lookup { lefts, scan, .. }: &Lookup<'_>,
+        lookup @ Lookup { lefts, scan, .. }: &Lookup<'_>,
         slots: &[Slot],
         rows: impl ExactSizeIterator<Item = &'r [Value]>,
     ) -> Result<Rehearsed> {
@@ -38,13 +44,24 @@ impl<'a> Executor<'a> {
         }
         let (profile, scanned, warnings) = (self.profile.take(), self.scanned, self.warnings.len());
         let (mut needs, mut lookups, lookups_max) = (self.no_needs(scan), 0, ROWS_MAX * rows.len());
+        // The number of lookups of a row, by its values in the slots that lead to them.
+        let (is_read, mut counts) = (lookup.read_slots(self.slots.len()), HashMap::new());
         self.is_rehearsing = true;
         let is_whole = self.each(rows, |executor, row| {
-            executor.restore(slots, row);
-            executor.run_nested(lefts, &mut |executor| {
-                lookups += executor.add_needs(scan, &mut needs)?;
-                Ok(lookups <= lookups_max)
-            })
+            let read = row.iter().zip(slots).filter(|(_, slot)| is_read[**slot]);
+            match counts.entry(key::transient(read.map(|it| it.0))) {
+                Entry::Occupied(count) => lookups += count.get(),
+                Entry::Vacant(count) => {
+                    let before = lookups;
+                    executor.restore(slots, row);
+                    executor.run_nested(lefts, &mut |executor| {
+                        lookups += executor.add_needs(scan, &mut needs)?;
+                        Ok(lookups <= lookups_max)
+                    })?;
+                    count.insert(lookups - before);
+                }
+            }
+            Ok(lookups <= lookups_max)
         });
         (self.is_rehearsing, self.profile, self.scanned) = (false, profile, scanned);
         self.warnings.truncate(warnings);

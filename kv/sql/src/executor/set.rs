@@ -115,7 +115,7 @@ impl<'a> Executor<'a> {
                     rows.push(row.into_iter().map(Expr::Constant).collect());
                 }
                 let batch = Plan::Values { rows, slots: slots.to_vec() };
-                let wants_more = self.run_ahead(&batch, &[], &lookups, &mut |executor| {
+                let wants_more = self.run_ahead(&batch, &lookups, &mut |executor| {
                     let derive = |executor: &mut Self| {
                         is_last = false;
                         next.add(Vec::new(), executor.eval_all(derived)?)

@@ -166,7 +166,7 @@ impl Executor<'_> {
             self.check_stored_constants(&rows.conditions)?;
             self.check_constants(&rows.conditions, false)?;
         }
-        self.run_ahead(&rows.plan, &[], lookups, &mut |executor| {
+        self.run_ahead(&rows.plan, lookups, &mut |executor| {
             for (at, source) in sources.iter().enumerate() {
                 let Some(row) = executor.current(source) else { continue };
                 if rows.is_by_row && executor.txn()?.passes_over(&row.key)? {

@@ -6,7 +6,8 @@ use std::ptr;
 use std::sync::Arc;
 
 use super::{
-    Bounds, Expr, Field, Operator, Plan, Query, Scan, Slot, Statement, Subquery, Target, Test,
+    Bounds, Expr, Field, Lookup, Operator, Plan, Query, Scan, Slot, Statement, Subquery, Target,
+    Test,
 };
 
 struct Usage {
@@ -115,6 +116,23 @@ impl Statement {
         }
         usage.is_read
     }
+}
+
+impl Lookup<'_> {
+    /// Returns for each of a number of slots whether its keys may depend on that.
+    pub(crate) fn read_slots(&self, slots: usize) -> Vec<bool> {
+        let mut usage = Usage::new(slots);
+        self.lefts.iter().for_each(|it| usage.plan(it));
+        usage.scan(self.scan);
+        usage.is_read
+    }
+}
+
+/// Whether evaluating some expressions may lock, or show in another way. The statement has this many slots.
+pub(crate) fn have_effects(exprs: &[Expr], slots: usize) -> bool {
+    let mut usage = Usage::new(slots);
+    usage.exprs(exprs);
+    usage.has_effects || usage.has_locking_scan
 }
 
 impl Usage {
