@@ -170,6 +170,17 @@ impl<'a> Estimator<'a> {
             let values = excluded.points().map_or(0.0, |_| self.share(at, excluded));
             return (1.0 - distribution.nulls - values).max(0.1 / self.rows());
         }
+        // A join on the column does not change how frequent its given values are.
+        let is_given =
+            |it: &Bounds| it.points().is_some() && it.is_constant() && !it.has_subquery();
+        if let Bounds::All(parts) = bounds
+            && !bounds.is_constant()
+            && let Some(given) = parts.iter().position(is_given)
+        {
+            let others = Bounds::All([&parts[..given], &parts[given + 1..]].concat());
+            return (self.share(at, &parts[given]) * self.share(at, &others))
+                .max(0.1 / self.rows());
+        }
         let is_point = bounds.points().is_some();
         // Each sampled value is too frequent for the index, but one that the sample lacks is not.
         let may_be_rare = distribution.has_few_values()

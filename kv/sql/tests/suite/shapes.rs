@@ -61,6 +61,20 @@ impl Shop {
 /// Queries with their results, and the most requests and scanned pairs that they may take.
 const EVERYDAY: &[(&str, &str, usize, usize)] = &[
     (
+        "SELECT COUNT(*) FROM users u WHERE EXISTS (SELECT 1 FROM users v WHERE v.id = u.id AND v.id % 100 = u.org) \
+         AND EXISTS (SELECT 1 FROM orders WHERE user = u.id AND total + org > 3)",
+        "100",
+        14,
+        2500,
+    ),
+    (
+        "SELECT COUNT(*) FROM orders o JOIN users u ON u.org = o.total % 10 WHERE u.id = 5 \
+         AND EXISTS (SELECT 1 FROM orders c WHERE c.total = o.id AND c.user = 6 AND (c.id > 9 OR u.org > 3))",
+        "3",
+        6,
+        10,
+    ),
+    (
         "SELECT 5 IN (SELECT user FROM orders), (5, 7) IN (SELECT user, id FROM orders)",
         "1 | 0",
         6,
@@ -354,6 +368,19 @@ fn a_table_that_was_analyzed_while_tiny_is_read_by_its_index() {
         let plan = run(&mut shop.session, "EXPLAIN SELECT * FROM n WHERE a = 6");
         assert!(!plan.contains("Full scan"), "{plan}");
     }
+}
+
+#[test]
+fn a_frequent_value_counts_as_such_beside_a_join_on_its_column() {
+    let mut shop = Shop::new(Options::default());
+    let script = "DELETE FROM users WHERE id > 50; UPDATE orders SET user = IF(id > 1000, 7, 1 + id % 50); \
+        ANALYZE TABLE users, orders";
+    execute(&mut shop.session, script).unwrap();
+    let (result, _, pairs) = shop.measure(
+        "SELECT o.id FROM orders o JOIN users u ON u.id = o.user WHERE o.user = 7 AND u.org > 4 \
+         ORDER BY o.id DESC LIMIT 100",
+    );
+    assert!(result.lines().count() == 100 && pairs < 500, "{pairs} pairs for {result}");
 }
 
 #[test]

@@ -26,7 +26,10 @@ fn filled(stores: &Arc<Stores>, rows: usize) -> (Arc<Instance>, Session) {
 fn sizes_are_gathered_once_a_statement_has_read_them() {
     let stores = Stores::new(1000);
     let (server, mut session) = filled(&stores, 60);
-    run(&mut session, "SHOW TABLES; SHOW INDEX FROM t; SELECT engine FROM information_schema.tables");
+    run(
+        &mut session,
+        "SHOW TABLES; SHOW INDEX FROM t; SELECT engine FROM information_schema.tables",
+    );
     server.refresh_statistics().unwrap();
     assert_eq!(run(&mut session, ROWS), "NULL");
     server.refresh_statistics().unwrap();

@@ -35,7 +35,7 @@ pub(super) struct Step {
     filtered: Option<Cost>,
     /// The rows that each row so far finds.
     pub(super) fanout: f64,
-    /// The rows that satisfy its own conditions.
+    /// The rows that would enter a hash table.
     pub(super) rows: f64,
 }
 
@@ -93,8 +93,10 @@ impl Step {
         let local: Vec<&Expr> = usable.iter().filter(|it| it.0 == *own).map(|it| &it.1).collect();
         let all: Vec<&Expr> = usable.iter().map(|it| &it.1).collect();
         let rows = |conditions| estimator.rows() * access::share_of(&estimator, table, conditions);
-        let own_rows = rows(&local);
         let (scan, _) = access::choose(environment, table, &all, Wanted::default());
+        // A condition that also reads other relations may narrow a scan that runs once.
+        let scanned = scan.is_constant().then(|| estimator.rows_read(&scan, || 1.0));
+        let own_rows = rows(&local).min(scanned.unwrap_or(f64::MAX));
         let is_index_only = access::index_only(environment, &scan, &all).is_some();
         // With a key for a hash table, no merge makes lookups.
         let merged = (!has_key).then(|| access::merged(environment, &scan, &all, false));
