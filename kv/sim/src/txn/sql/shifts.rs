@@ -1,6 +1,7 @@
 //! SQL servers that take turns to write, so that one of them often holds the write lease: [`Shifts`].
 //!
-//! In each shift one server is on duty, and writes often or seldom. Its predecessor goes on reading for a moment, and any server may intrude with a write.
+//! In each shift one server is on duty, and writes often or seldom. Its predecessor goes on reading for a moment,
+//! and any server may intrude with a write.
 
 use client::{Transactions, TxnOptions};
 
