@@ -32,7 +32,7 @@ pub(crate) struct Statistics {
 }
 
 /// The bytes of the keys and values of a table, in one version and one copy.
-#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub(crate) struct Sizes {
     pub(crate) of_rows: u64,
     pub(crate) of_indexes: u64,

@@ -65,6 +65,11 @@ impl Bounds {
         self.has(&|it| matches!(it, Bounds::Among(..)))
     }
 
+    /// Whether it needs neither another row nor a query.
+    pub(crate) fn is_known(&self) -> bool {
+        self.is_constant() && !self.has_subquery()
+    }
+
     /// Returns the cost of its subqueries, as far as it is known.
     pub(crate) fn subquery_cost(&self) -> f64 {
         match self {

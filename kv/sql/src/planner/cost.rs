@@ -171,8 +171,7 @@ impl<'a> Estimator<'a> {
             return (1.0 - distribution.nulls - values).max(0.1 / self.rows());
         }
         // A join on the column does not change how frequent its given values are.
-        let is_given =
-            |it: &Bounds| it.points().is_some() && it.is_constant() && !it.has_subquery();
+        let is_given = |it: &Bounds| it.points().is_some() && it.is_known();
         if let Bounds::All(parts) = bounds
             && !bounds.is_constant()
             && let Some(given) = parts.iter().position(is_given)

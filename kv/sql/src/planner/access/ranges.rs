@@ -132,7 +132,7 @@ fn alternatives(condition: &Expr) -> Vec<Vec<&Expr>> {
 
 /// Whether bounds need neither another row nor a query.
 pub(super) fn are_known(bounds: &[Bounds]) -> bool {
-    bounds.iter().all(|it| it.is_constant() && !it.has_subquery())
+    bounds.iter().all(Bounds::is_known)
 }
 
 fn product(bounds: &[Bounds]) -> usize {
