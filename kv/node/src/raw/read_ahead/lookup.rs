@@ -40,7 +40,7 @@ pub(super) fn first(
     let (mut lookups, mut commands) = (Vec::new(), 0);
     for chunk in chunks {
         for command in &chunk.borrow().commands {
-            add(command, may_expire, &mut lookups);
+            add(command, may_expire, count, &mut lookups);
             commands += 1;
             if commands.max(lookups.len()) >= count {
                 lookups.truncate(count);
@@ -51,11 +51,12 @@ pub(super) fn first(
     lookups
 }
 
-fn add(command: &Command, may_expire: MayExpire, out: &mut Vec<Lookup>) {
+/// Adds the lookups of a command. It may leave out those after the first `count`.
+fn add(command: &Command, may_expire: MayExpire, count: usize, out: &mut Vec<Lookup>) {
     match command {
         Command::Read(Read::Txn(read)) => out.extend(KeyLookup::of_read(read).map(Lookup::Txn)),
         Command::Write(Write::Txn(step)) => {
-            out.extend(KeyLookup::of_write(&step.write).map(Lookup::Txn));
+            out.extend(KeyLookup::of_write(&step.write).take(count).map(Lookup::Txn));
         }
         Command::Write(Write::Put { cf, expiry, .. } | Write::PutMany { cf, expiry, .. }) => {
             let may_be_collection = may_expire[ELEMENTS.index()] && FAMILIES.contains(cf);
