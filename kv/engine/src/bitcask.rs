@@ -611,6 +611,10 @@ impl View for BitcaskView {
         Some(sizes_of(self.cursor(cf, range, direction)))
     }
 
+    fn prefetch(&self, cf: Cf, keys: &[&[u8]]) {
+        self.pin.index.prefetch(cf, keys);
+    }
+
     fn has_keys_in_memory(&self) -> bool {
         true
     }

@@ -243,6 +243,12 @@ pub trait View: Debug + Send + Sync + 'static {
         None
     }
 
+    /// Hints that these keys, or the next ones after them, are about to be read. An index in memory then overlaps the cache
+    /// misses of their lookups. It reads nothing from the disk.
+    fn prefetch(&self, cf: Cf, keys: &[&[u8]]) {
+        let _ = (cf, keys);
+    }
+
     /// Whether [`View::keys`] never needs the disk.
     fn has_keys_in_memory(&self) -> bool {
         false

@@ -119,6 +119,11 @@ impl<V: Clone> Index<V> {
         });
     }
 
+    /// Starts to load what cursors from these keys on read first.
+    pub(crate) fn prefetch(&self, cf: Cf, keys: &[&[u8]]) {
+        self.tree(cf).with_leaves(keys, |at, leaf| leaf.prefetch_from(keys[at]));
+    }
+
     /// The value of a key at `seq`, at which a view must be registered.
     pub(crate) fn get_at(&self, cf: Cf, key: &[u8], seq: u64) -> Option<(u64, V)> {
         self.tree(cf).with_leaf(key, |leaf| seen_at(leaf.history(key), seq))

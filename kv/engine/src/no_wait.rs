@@ -58,6 +58,10 @@ impl View for NoWait {
         self.view.indexed_sizes(cf, range, direction)
     }
 
+    fn prefetch(&self, cf: Cf, keys: &[&[u8]]) {
+        self.view.prefetch(cf, keys);
+    }
+
     fn has_keys_in_memory(&self) -> bool {
         true
     }

@@ -9,6 +9,7 @@ use proto::txn::keys::KEY_BYTES_MAX;
 use proto::txn::{LockKind, ReadPoint, RecordKind, Response, Timestamp};
 
 use crate::mvcc::Reader;
+use crate::prefetch::prefetching;
 use crate::read::scan_locks;
 
 /// Maximum bytes of the keys and values of an answer.
@@ -38,7 +39,11 @@ pub fn describe_changes(
         pending.extend(locks.into_iter().filter(|it| changes_key(it.kind)).map(|it| it.key));
     }
     let mut bytes = 0;
-    for key in written.into_iter().flatten().filter(|it| is_wanted(it)).collect::<BTreeSet<_>>() {
+    let mut written: Vec<&Bytes> =
+        written.into_iter().flatten().filter(|it| is_wanted(it)).collect();
+    written.sort_unstable();
+    written.dedup();
+    for &key in prefetching(view, &written) {
         if pending.contains(key) || reader.lock(key)?.is_some_and(|it| changes_key(it.kind)) {
             pending.insert(key.clone());
             continue;

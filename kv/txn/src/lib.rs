@@ -7,7 +7,8 @@
 //! - [`keys`]: where locks, records and values are; [`lock`], [`record`]: their encodings.
 //! - [`mvcc`]: reading and changing them. [`read`](fn@read), [`scan`]: reads that respect locks.
 //! - [`command`]: the writes. [`describe_changes`]: their results, for clients that keep copies of keys.
-//! - [`Gaps`]: a cache of where keys are deleted, which scans skip. It is the only part with state.
+//! - [`Gaps`]: a cache of where keys are deleted, which scans skip. It is the only part with lasting state.
+//! - [`WrittenKeys`]: the part of an unwritten batch that a command has to see.
 //!
 //! # How a region runs it
 //!
@@ -53,6 +54,7 @@ mod lock;
 mod long_values;
 mod lookups;
 mod mvcc;
+mod prefetch;
 mod read;
 mod record;
 mod reduce;
@@ -60,6 +62,7 @@ mod scan;
 mod vacancies;
 mod versions;
 mod visibility;
+mod written;
 
 pub use changes::describe_changes;
 pub use command::{Command, Executed, execute, execute_on};
@@ -71,3 +74,4 @@ pub use mvcc::{MvccTxn, Reader};
 pub use read::read;
 pub use record::Record;
 pub use reduce::reduce;
+pub use written::WrittenKeys;

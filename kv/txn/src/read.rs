@@ -8,6 +8,7 @@ use crate::error::{Error, Result, into_response};
 use crate::keys::{invalid, range_of, user_key};
 use crate::lock::Lock;
 use crate::mvcc::Reader;
+use crate::prefetch::prefetching;
 use crate::scan::scan;
 use crate::visibility::{Meeting, locked_value, meet};
 
@@ -47,7 +48,7 @@ fn get(reader: Reader<'_>, key: &Bytes, point: &ReadPoint) -> Result<Option<Byte
 /// Reads many keys. It fails with all their locks, so that the client can resolve them at once.
 fn batch_get(reader: Reader<'_>, keys: &[Bytes], point: &ReadPoint) -> Result<Response> {
     let (mut values, mut locks) = (Vec::with_capacity(keys.len()), Vec::new());
-    for key in keys {
+    for key in prefetching(reader.view, keys) {
         match get(reader, key, point) {
             Ok(value) => values.push(value),
             Err(Error::Keys(errors)) => locks.extend(errors),

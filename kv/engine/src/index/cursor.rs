@@ -45,7 +45,7 @@ impl<V: Clone, K: AsRef<[u8]>> Cursor<V, K> {
             Some(key) => {
                 chunk = root.find(key);
                 page = root.child(chunk).page.load_full();
-                place = page.find(key);
+                place = page.find_cold(key);
             }
             None => {
                 chunk = root.len() - 1;
@@ -53,7 +53,10 @@ impl<V: Clone, K: AsRef<[u8]>> Cursor<V, K> {
                 place = page.len() - 1;
             }
         }
-        let leaf = Rows::new(page.child(place).load_full(), seq);
+        let leaf = page.child(place).load_full();
+        leaf.prefetch_table();
+        leaf.recent().prefetch();
+        let leaf = Rows::new(leaf, seq);
         let at = edge.map_or(leaf.len(), |key| leaf.count_below(key));
         Cursor {
             root,

@@ -120,6 +120,16 @@ impl<V: Clone> Leaf<V> {
         self.recent.at(spot).for_each(|number| self.recent.prefetch_item(number));
     }
 
+    /// Prefetches the further parts that a cursor reads when it begins at a key.
+    pub(super) fn prefetch_from(&self, key: &[u8]) {
+        self.recent.prefetch();
+        if let Err(next) = self.keys.guess(key)
+            && next < self.len()
+        {
+            prefetch(self.key(next));
+        }
+    }
+
     /// Prefetches what `count` changes will read.
     pub(super) fn prefetch_for(&self, count: usize) {
         self.prefetch_table();

@@ -58,11 +58,9 @@ fn agrees_with_a_map_through_splits_removals_and_views() {
         }
         let (keys, mut found) =
             (Vec::from_iter((0..1000).map(|it| key(it * 7919 % 20_000))), Vec::new());
-        index.get_each(
-            Cf::Default,
-            &Vec::from_iter(keys.iter().map(Vec::as_slice)),
-            |at, value| found.push((at, value)),
-        );
+        let borrowed = Vec::from_iter(keys.iter().map(Vec::as_slice));
+        index.prefetch(Cf::Default, &borrowed);
+        index.get_each(Cf::Default, &borrowed, |at, value| found.push((at, value)));
         assert!(keys.iter().map(|it| model.get(it).copied()).enumerate().eq(found), "seed {seed}");
         views.push((index.view(), model));
         for (view, model) in &views {

@@ -88,6 +88,12 @@ impl<T> Fan<T> {
         if self.len() == 1 { 0 } else { self.lows.floor(key) }
     }
 
+    /// The same for a page that is probably not in the processor's cache.
+    pub(super) fn find_cold(&self, key: &[u8]) -> usize {
+        self.lows.prefetch_heads();
+        self.find(key)
+    }
+
     /// The lowest key that the child at `i` can hold, as far as this page knows.
     pub(super) fn low(&self, i: usize) -> Option<&[u8]> {
         (i > 0).then(|| self.lows.get(i))
@@ -182,7 +188,7 @@ impl<V: Clone> Tree<V> {
     pub(super) fn with_leaf<R>(&self, key: &[u8], read: impl FnOnce(&Leaf<V>) -> R) -> R {
         let root = self.root.load();
         let page = root.child(root.find(key)).page.load();
-        let leaf = page.child(page.find(key)).load();
+        let leaf = page.child(page.find_cold(key)).load();
         leaf.prefetch_table();
         read(&leaf)
     }
@@ -194,8 +200,13 @@ impl<V: Clone> Tree<V> {
         }
         let (root, mut spots) = (self.root(), Vec::with_capacity(LANES));
         for (keys, first) in keys.chunks(LANES).zip((0..).step_by(LANES)) {
+            let chunk_at = |lane: usize| Some(root.child(root.find(keys.get(lane)?)));
+            let chunks: [_; LANES] = std::array::from_fn(chunk_at);
+            let chunks = || chunks.iter().flatten();
+            chunks().for_each(|chunk| prefetch::<Chunk<V>>(chunk));
+            chunks().for_each(|chunk| prefetch::<Fan<Place<V>>>(&chunk.page.load()));
             spots.clear();
-            spots.extend(keys.iter().map(|key| (root.child(root.find(key)).page.load_full(), 0)));
+            spots.extend(chunks().map(|chunk| (chunk.page.load_full(), 0)));
             spots.iter().for_each(|(page, _)| page.lows.prefetch_heads());
             spots.iter_mut().zip(keys).for_each(|((page, leaf), key)| *leaf = page.find(key));
             let lanes = Lanes::load(spots.iter().map(|(page, leaf)| page.child(*leaf)));

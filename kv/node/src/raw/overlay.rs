@@ -12,6 +12,7 @@ use engine::{
     Visitor, Walk, Write,
 };
 use smallvec::SmallVec;
+use txn::WrittenKeys;
 
 use super::format::encode_range;
 use super::read::{Source, count_keys};
@@ -29,6 +30,7 @@ pub(crate) struct Overlay<'a> {
     view: OnceCell<Arc<dyn View>>,
     pub(crate) batch: Batch,
     index: LazyCell<RefCell<Arc<Index>>>,
+    txn_keys: WrittenKeys,
 }
 
 /// The writes of the batch, by key.
@@ -49,7 +51,8 @@ struct Index {
 impl<'a> Overlay<'a> {
     /// Creates an overlay without writes.
     pub(crate) fn new(engine: &'a dyn Engine) -> Overlay<'a> {
-        Overlay { engine, view: OnceCell::new(), batch: Batch::new(), index: LazyCell::default() }
+        let (view, batch, index, txn_keys) = Default::default();
+        Overlay { engine, view, batch, index, txn_keys }
     }
 }
 
@@ -158,6 +161,22 @@ impl Overlay<'_> {
             true => self.below().cloned(),
             false => Ok(Arc::new(self.overlaid()?)),
         }
+    }
+
+    /// Returns a view on which a step of a transaction has the same result as on [`Overlay::view`].
+    pub(crate) fn view_for(&mut self, step: &proto::txn::Write) -> engine::Result<Arc<dyn View>> {
+        let Some(positions) = self.txn_keys.affecting(&self.batch, step) else {
+            return self.view();
+        };
+        let below = Arc::clone(self.below()?);
+        if positions.is_empty() {
+            return Ok(below);
+        }
+        let copies: Vec<Write> =
+            positions.iter().map(|at| self.batch.writes()[*at].clone()).collect();
+        let mut index = Index::default();
+        index.catch_up(&copies);
+        Ok(Arc::new(Overlaid { below, index: Arc::new(Index { copies, ..index }) }))
     }
 
     fn below(&self) -> engine::Result<&Arc<dyn View>> {

@@ -211,7 +211,7 @@ impl Writer<'_> {
                 if let Step::CollectGarbage { safe_point, .. } = command.write {
                     self.safe_point = self.safe_point.max(safe_point);
                 }
-                let executed = txn::execute_on(self.overlay.view()?, command)?;
+                let executed = txn::execute_on(self.overlay.view_for(&command.write)?, command)?;
                 self.bytes += executed.batch.bytes();
                 self.overlay.batch.append(executed.batch);
                 Ok(Response::Txn(Box::new(executed.response)))

@@ -11,5 +11,6 @@ mod reduce;
 mod scan;
 mod vacancies;
 mod versions;
+mod written;
 
 use txn_testkit::store;

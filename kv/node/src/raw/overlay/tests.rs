@@ -2,6 +2,7 @@
 
 use engine::{Durability, Memory};
 use proptest::prelude::*;
+use proto::txn::{CommitMode, Mutation, Op, Prewrite, Timestamp, Write as Step};
 
 use super::*;
 
@@ -124,5 +125,55 @@ fn a_key_is_found_among_many_removed_ranges() {
     for at in 0..100_000 {
         overlay.batch.delete_range(Cf::Default, Range::new(key(2 * at + 1), key(2 * at + 2)));
         assert_eq!(overlay.get(Cf::Default, &key(at % 2)).unwrap().is_some(), at % 2 == 0);
+    }
+}
+
+/// Steps of a few transactions. Some keys are hot, and some values are too long for a lock.
+fn step() -> impl Strategy<Value = Step> {
+    let key = prop_oneof![0..2_u8, 0..60_u8].prop_map(|it| Bytes::from(vec![b'k', it]));
+    let keys = prop_oneof![9 => 1..3_usize, 1 => 16..24_usize]
+        .prop_flat_map(move |count| prop::collection::vec(key.clone(), count));
+    (0..100_u8, 1..12_u64, keys).prop_map(|(kind, number, keys)| {
+        let (start_ts, commit_ts) = (Timestamp(2 * number), Timestamp(2 * number + 2));
+        let value = Bytes::from(vec![kind; if kind % 4 == 0 { 300 } else { 3 }]);
+        let op = if kind % 3 == 0 { Op::Insert(value) } else { Op::Put(value) };
+        let mutation = |key: &Bytes| Mutation {
+            key: key.clone(),
+            op: op.clone(),
+            is_locked: false,
+            assertion: None,
+        };
+        let (mutations, primary) = (keys.iter().map(mutation).collect(), keys[0].clone());
+        let prewrite = Prewrite { mutations, primary, start_ts, ..Prewrite::default() };
+        let (start, end) = (keys[0].clone(), None);
+        match kind {
+            0 => Step::DestroyRange { start, end },
+            1..4 => Step::CollectGarbage { start, end, limit: 9, safe_point: start_ts },
+            4..30 => Prewrite { mode: CommitMode::OnePhase, ..prewrite }.into(),
+            30..55 => prewrite.into(),
+            55..80 => Step::Commit { keys, start_ts, commit_ts },
+            _ => Step::Rollback { keys, start_ts },
+        }
+    })
+}
+
+proptest! {
+    #[test]
+    fn a_step_has_the_same_result_as_if_the_batch_were_written(
+        groups in prop::collection::vec(prop::collection::vec(step(), 1..60), 2),
+    ) {
+        let (below, written) = (Memory::new(), Memory::new());
+        for steps in groups {
+            let mut overlay = Overlay::new(&below);
+            for write in steps {
+                let command = txn::Command { write, max_read_ts: Some(Timestamp(1)) };
+                let executed = txn::execute_on(overlay.view_for(&command.write).unwrap(), &command);
+                let expected = txn::execute(&*written.view().unwrap(), &command).unwrap();
+                prop_assert_eq!(&executed.unwrap(), &expected);
+                overlay.batch.append(expected.batch.clone());
+                written.write(expected.batch, Durability::Never).unwrap();
+            }
+            below.write(overlay.batch, Durability::Never).unwrap();
+        }
     }
 }
