@@ -10,6 +10,8 @@
 //! - every id in `in_flight` has a waiting caller: a cancelled caller removes its id;
 //! - once the connection is closed, no request is accepted, and every waiting caller has been notified.
 
+mod urgency;
+
 use std::collections::HashMap;
 use std::io;
 use std::sync::{Arc, OnceLock};
@@ -29,6 +31,8 @@ use tokio::task::JoinHandle;
 use crate::connect::Stream;
 use crate::error::Cause;
 use crate::options::Options;
+pub(crate) use urgency::Urgency;
+use urgency::{LAZY_TIME, Lingering};
 
 /// Minimum buffer space for a socket read, in bytes.
 const READ_BYTES: usize = 64 << 10;
@@ -56,11 +60,12 @@ pub(crate) enum Failure {
 pub(crate) struct Outgoing<'a> {
     pub(crate) message: Message,
     pub(crate) program: Option<&'a Bytes>,
+    pub(crate) urgency: Urgency,
 }
 
 impl From<Request> for Outgoing<'_> {
     fn from(request: Request) -> Self {
-        Outgoing { message: Message::Request(request), program: None }
+        Outgoing { message: Message::Request(request), program: None, urgency: Urgency::Now }
     }
 }
 
@@ -82,7 +87,7 @@ type Outcome = std::result::Result<Received, Failure>;
 /// State shared by the callers and the connection's task.
 struct Shared {
     state: Mutex<State>,
-    /// Notified when `State::out` becomes non-empty.
+    /// Notified when `State::out` becomes non-empty, or due.
     output: Notify,
     /// The largest frame and message that the server accepts.
     limits: SizeLimits,
@@ -93,6 +98,7 @@ struct State {
     in_flight: HashMap<u64, oneshot::Sender<Outcome>>,
     /// Frames waiting to be written.
     out: BytesMut,
+    lingering: Lingering,
     /// The id of the next request; ids start at 1 and are never reused.
     id_next: u64,
     /// All ids below this one have been handed to a write.
@@ -140,6 +146,7 @@ impl Connection {
             state: Mutex::new(State {
                 in_flight: HashMap::new(),
                 out: BytesMut::new(),
+                lingering: Lingering::default(),
                 id_next: 1,
                 sent_below: 1,
                 reported: Timestamp::default(),
@@ -196,7 +203,7 @@ impl Slot<'_> {
             }
             (plain, _) => plain.encode_cut(id, limits, out),
         };
-        match self.exchange(encode).await? {
+        match self.exchange(encode, message.urgency).await? {
             Received::Answer(answer) => Ok(answer),
             _ => Err(mismatch()),
         }
@@ -204,7 +211,7 @@ impl Slot<'_> {
 
     /// The same for the monitoring API.
     pub(crate) async fn query(self, query: &Query) -> Result<Report, Failure> {
-        match self.exchange(|id, limits, out| query.encode(id, limits, out)).await? {
+        match self.exchange(|id, limits, out| query.encode(id, limits, out), Urgency::Now).await? {
             Received::Report(report) => Ok(report),
             _ => Err(mismatch()),
         }
@@ -212,14 +219,15 @@ impl Slot<'_> {
 
     /// The same for a request whose timestamp the store takes.
     pub(crate) async fn call_unstamped(self, request: &Unstamped) -> Result<Stamped, Failure> {
-        match self.exchange(|id, limits, out| request.encode(id, limits, out)).await? {
+        let encode = |id, limits, out: &mut BytesMut| request.encode(id, limits, out);
+        match self.exchange(encode, Urgency::Now).await? {
             Received::Stamped(stamped) => Ok(stamped),
             _ => Err(mismatch()),
         }
     }
 
-    async fn exchange(self, encode: impl Encode) -> Outcome {
-        let mut waiting = self.connection.shared.send(encode)?;
+    async fn exchange(self, encode: impl Encode, urgency: Urgency) -> Outcome {
+        let mut waiting = self.connection.shared.send(encode, urgency)?;
         let outcome = (&mut waiting.answer).await;
         waiting.answered = true;
         outcome.expect("the end of a connection answers every waiting caller")
@@ -261,7 +269,7 @@ impl Drop for Waiting<'_> {
 
 impl Shared {
     /// Registers a request and queues its frame.
-    fn send(&self, encode: impl Encode) -> Result<Waiting<'_>, Failure> {
+    fn send(&self, encode: impl Encode, urgency: Urgency) -> Result<Waiting<'_>, Failure> {
         let (sender, answer) = oneshot::channel();
         let mut state = self.state.lock();
         if let Some(cause) = &state.end {
@@ -273,8 +281,9 @@ impl Shared {
             .map_err(|error| Failure::TooLarge(error.to_string()))?;
         state.id_next += 1;
         state.in_flight.insert(id, sender);
+        let becomes_due = state.lingering.add(urgency);
         drop(state);
-        if was_empty {
+        if was_empty || becomes_due {
             self.output.notify_one();
         }
         Ok(Waiting { shared: self, id, answer, answered: false })
@@ -305,8 +314,24 @@ impl Shared {
         // Ping and Pong are a head only: they fit in every limit.
         let fits = message.encode(id, usize::MAX, &mut state.out);
         debug_assert!(fits.is_ok());
+        state.lingering.add(Urgency::Now);
         drop(state);
         self.output.notify_one();
+    }
+
+    /// Waits while all queued requests are lazy, for at most [`LAZY_TIME`].
+    async fn linger(&self) {
+        let waits = || self.state.lock().lingering.waits();
+        if waits() {
+            let joined = async {
+                while waits() {
+                    self.output.notified().await;
+                }
+                tokio::task::yield_now().await;
+            };
+            let is_joined = tokio::time::timeout(LAZY_TIME, joined).await.is_ok();
+            self.state.lock().lingering.ended(is_joined);
+        }
     }
 
     /// Closes the connection: fails all requests in flight, and rejects new ones.
@@ -471,10 +496,12 @@ async fn write_requests(
 ) -> Cause {
     let mut out = BytesMut::new();
     loop {
+        shared.linger().await;
         {
             let mut state = shared.state.lock();
             std::mem::swap(&mut out, &mut state.out);
             state.sent_below = state.id_next;
+            state.lingering.take();
         }
         if out.is_empty() {
             shared.output.notified().await;

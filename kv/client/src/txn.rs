@@ -90,6 +90,8 @@ pub struct Transaction {
     for_update_ts: Timestamp,
     /// Whether a request for locks has met a version that is newer than its start.
     has_met_newer: bool,
+    /// Whether one was refused for any reason, so that others probably want its keys too.
+    is_contended: bool,
     /// The first key that it has locked: the locks of all others name it.
     primary: Option<Bytes>,
     /// Renews the locks while there are any.

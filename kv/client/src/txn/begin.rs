@@ -101,6 +101,7 @@ impl Transactions {
             reads: (options.isolation == Isolation::Serializable).then(Reads::default),
             for_update_ts: Timestamp::default(),
             has_met_newer: false,
+            is_contended: false,
             primary: None,
             keep_alive: None,
             lock_wait: WAIT_MAX,

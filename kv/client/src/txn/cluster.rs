@@ -10,11 +10,12 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use proto::monitor::Query;
 use proto::txn::stamped::{Stamped, Unstamped};
-use proto::txn::{Read, Timestamp, keys};
+use proto::txn::{Read, Timestamp, Write, keys};
 use proto::{Request, Response, scheduler};
 use rand::RngExt;
 
 use crate::client::Client;
+use crate::connection::Urgency;
 use crate::error::Result;
 use crate::open_transactions::VersionHold;
 
@@ -29,6 +30,12 @@ pub trait Cluster: Send + Sync {
     /// Sends a request to the stores or the scheduler, retrying until it is answered or times out. Stores may execute
     /// it more than once: it is idempotent.
     fn send(&self, request: Request) -> Pending<'_, Result<Response>>;
+
+    /// Does the same for a step that nobody waits for. It may wait a moment for another request to the same store, and so share
+    /// its round of raft.
+    fn send_lazily(&self, step: Write) -> Pending<'_, Result<Response>> {
+        self.send(Request::TxnWrite(step))
+    }
 
     /// Sleeps for a random time between half of `longest` and all of it, so that conflicting transactions drift apart.
     fn sleep(&self, longest: Duration) -> Pending<'_, ()>;
@@ -88,8 +95,12 @@ impl Cluster for Client {
             Request::Scheduler(request) => {
                 Box::pin(async move { self.ask_scheduler(request).await.map(Response::Scheduler) })
             }
-            request => Box::pin(self.send_to_leaders(request)),
+            request => Box::pin(self.send_to_leaders(request, Urgency::Now)),
         }
+    }
+
+    fn send_lazily(&self, step: Write) -> Pending<'_, Result<Response>> {
+        Box::pin(self.send_to_leaders(Request::TxnWrite(step), Urgency::Lazy))
     }
 
     fn sleep(&self, longest: Duration) -> Pending<'_, ()> {
@@ -121,7 +132,9 @@ impl Cluster for Client {
     }
 
     fn send_with(&self, scan: Read, program: Bytes) -> Pending<'_, Result<Response>> {
-        Box::pin(async move { self.send_whole(Request::TxnRead(scan), Some(&program)).await })
+        Box::pin(async move {
+            self.send_whole(Request::TxnRead(scan), Some(&program), Urgency::Now).await
+        })
     }
 
     fn send_unstamped<'a>(

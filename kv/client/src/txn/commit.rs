@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use proto::Request;
 use proto::txn::{
     CommitMode, ConflictReason, KeyError, Mutation, Prewrite, Response, Timestamp, Write,
 };
@@ -105,7 +106,7 @@ impl Transaction {
             }
         };
         if has_locks {
-            txns.finish_later(keys, start_ts, commit_ts);
+            txns.finish_later(keys, (start_ts, commit_ts), self.is_contended);
         }
         Ok(commit_ts)
     }
@@ -122,11 +123,23 @@ fn is_final(error: &Error) -> bool {
 
 impl Transactions {
     /// Commits the keys of a committed transaction in the background. A client that meets one of its locks first does so too.
-    fn finish_later(self, keys: Vec<Bytes>, start_ts: Timestamp, commit_ts: Timestamp) {
+    /// If it `is_contended`, others may be queued for them.
+    fn finish_later(
+        self,
+        keys: Vec<Bytes>,
+        (start_ts, commit_ts): (Timestamp, Timestamp),
+        is_contended: bool,
+    ) {
         let noted = self.finishing.note(start_ts, commit_ts);
+        let is_lazy = !is_contended && keys.len() <= ASYNC_KEYS;
         self.cluster.clone().spawn_cleanup(Box::pin(async move {
             for keys in keys.chunks(STEP_KEYS) {
-                drop(self.step(Write::Commit { keys: keys.to_vec(), start_ts, commit_ts }).await);
+                let commit = Write::Commit { keys: keys.to_vec(), start_ts, commit_ts };
+                let sent = match is_lazy {
+                    true => self.cluster.send_lazily(commit),
+                    false => self.cluster.send(Request::TxnWrite(commit)),
+                };
+                drop(sent.await);
             }
             drop(noted);
         }));

@@ -200,6 +200,7 @@ impl Transaction {
                     break (for_update_ts, Vec::new());
                 }
                 Response::Failed(mut errors) => {
+                    self.is_contended = true;
                     self.has_met_newer |= errors.iter().any(is_newer_version);
                     if std::mem::take(&mut tries_start) && were_all_read(&errors, read_ts) {
                         continue;

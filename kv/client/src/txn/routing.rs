@@ -17,7 +17,7 @@ use super::Cluster;
 use super::prewrite::PREWRITE_BYTES;
 use super::requests::unexpected;
 use crate::client::{Call, Client};
-use crate::connection::Outgoing;
+use crate::connection::{Outgoing, Urgency};
 use crate::error::{Error, Result};
 
 /// Number of regions that one lookup asks for.
@@ -25,7 +25,11 @@ const LOOKUP_REGIONS: u32 = 256;
 
 impl Client {
     /// Sends a read or a step, in parts if several stores lead its keys or they are too long.
-    pub(super) async fn send_to_leaders(&self, request: Request) -> Result<Response> {
+    pub(super) async fn send_to_leaders(
+        &self,
+        request: Request,
+        urgency: Urgency,
+    ) -> Result<Response> {
         let groups = match target_of(&request) {
             Some(Target::Keys(keys)) if keys.len() > 1 => {
                 // Its sender has sized a prewrite, which in parts could not commit in one phase.
@@ -35,12 +39,14 @@ impl Client {
             _ => Vec::new(),
         };
         if groups.len() <= 1 {
-            return self.send_whole(request, None).await;
+            return self.send_whole(request, None, urgency).await;
         }
         let parts = groups.iter().map(|places| match &request {
-            Request::TxnRead(read) => self.send_whole(Request::TxnRead(read.part(places)), None),
+            Request::TxnRead(read) => {
+                self.send_whole(Request::TxnRead(read.part(places)), None, urgency)
+            }
             Request::TxnWrite(write) => {
-                self.send_whole(Request::TxnWrite(write.part(places)), None)
+                self.send_whole(Request::TxnWrite(write.part(places)), None, urgency)
             }
             _ => unreachable!("only these have keys"),
         });
@@ -100,10 +106,11 @@ impl Client {
         &self,
         request: Request,
         program: Option<&Bytes>,
+        urgency: Urgency,
     ) -> Result<Response> {
         let _in_flight = self.admit(&request).await;
         let deadline = Instant::now() + self.timeout();
-        let message = Outgoing { message: Message::Request(request), program };
+        let message = Outgoing { message: Message::Request(request), program, urgency };
         loop {
             let call = Call { writes: false, timeout: self.timeout(), server: None };
             match self.deliver(&message, call).await {

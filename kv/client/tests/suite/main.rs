@@ -12,6 +12,7 @@ mod cluster;
 mod folder;
 mod hostile;
 mod large_commits;
+mod lazy;
 mod locking;
 mod raw;
 mod regions;

@@ -8,7 +8,7 @@ use client::{Client, Cluster, Error, Pending, Result};
 use foldhash::HashMap;
 use parking_lot::RwLock;
 use proto::scheduler::{self, StoreState};
-use proto::txn::Read;
+use proto::txn::{Read, Write};
 use proto::{Request, Response};
 use tokio::runtime;
 
@@ -99,6 +99,10 @@ impl Discovery {
 impl Cluster for Discovery {
     fn send(&self, request: Request) -> Pending<'_, Result<Response>> {
         Box::pin(async move { self.client().send(request).await })
+    }
+
+    fn send_lazily(&self, step: Write) -> Pending<'_, Result<Response>> {
+        Box::pin(async move { self.client().send_lazily(step).await })
     }
 
     fn send_with(&self, scan: Read, program: Bytes) -> Pending<'_, Result<Response>> {

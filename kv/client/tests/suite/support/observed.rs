@@ -19,6 +19,7 @@ pub(crate) struct Observed {
     begun: Instant,
     pub(crate) waits: Mutex<Vec<WaitFor>>,
     pub(crate) locks: Mutex<Vec<PessimisticLock>>,
+    pub(crate) lazy_steps: Mutex<Vec<Write>>,
     /// When each of those steps began, and its limit.
     pub(crate) collections: Mutex<Vec<(Duration, u32)>>,
     pub(crate) is_stalled: AtomicBool,
@@ -34,8 +35,16 @@ impl Observed {
 
     /// Observes a process, and starts the clock.
     pub(crate) fn new(process: Arc<Process>) -> Arc<Observed> {
-        let (waits, locks, collections, is_stalled) = Default::default();
-        Arc::new(Observed { process, begun: Instant::now(), waits, locks, collections, is_stalled })
+        let (waits, locks, lazy_steps, collections, is_stalled) = Default::default();
+        Arc::new(Observed {
+            process,
+            begun: Instant::now(),
+            waits,
+            locks,
+            lazy_steps,
+            collections,
+            is_stalled,
+        })
     }
 }
 
@@ -59,6 +68,11 @@ impl Cluster for Observed {
             _ => {}
         }
         self.process.send(request)
+    }
+
+    fn send_lazily(&self, step: Write) -> Pending<'_, Result<Response>> {
+        self.lazy_steps.lock().unwrap().push(step.clone());
+        self.send(Request::TxnWrite(step))
     }
 
     fn sleep(&self, longest: Duration) -> Pending<'_, ()> {
