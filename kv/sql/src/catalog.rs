@@ -44,6 +44,8 @@ pub(crate) use user::{AccountName, Level, Password, Privilege, User};
 
 pub(crate) const VERSION_KEY: Bytes = Bytes::from_static(b"m_version");
 pub(crate) const WRITER_KEY: Bytes = Bytes::from_static(b"m_writer");
+
+const FLOOR_PREFIX: &str = "m_floor/";
 pub(crate) const OBJECT_PREFIX: &str = "m_object/";
 const TABLE_PREFIX: &str = "m_object/table/";
 
@@ -275,7 +277,11 @@ pub(crate) fn counter_key(counter: u64) -> Bytes {
 }
 
 pub(crate) fn floor_key(counter: u64) -> Bytes {
-    format!("m_floor/{counter}").into()
+    format!("{FLOOR_PREFIX}{counter}").into()
+}
+
+pub(crate) fn is_floor_key(key: &[u8]) -> bool {
+    key.starts_with(FLOOR_PREFIX.as_bytes())
 }
 
 pub(crate) fn owner_key(table: u64) -> Bytes {

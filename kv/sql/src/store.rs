@@ -55,6 +55,7 @@ pub(crate) struct Store {
     stripes: Arc<guard::Stripes>,
     /// The keys that autocommit statements are writing.
     turns: Arc<turns::Turns<Box<txn::Group>>>,
+    doubt: txn::Doubt,
     /// The rows that sessions have locked with `SKIP LOCKED`, which the others skip without a request.
     picks: Arc<turns::Turns<()>>,
     pub(crate) statistics: statistics::Known,
@@ -78,6 +79,7 @@ impl Store {
             counters: Mutex::default(),
             stripes: Arc::default(),
             turns: Arc::default(),
+            doubt: txn::Doubt::default(),
             picks: Arc::default(),
             statistics: statistics::Known::default(),
             memory: Arc::default(),

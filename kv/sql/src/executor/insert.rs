@@ -9,10 +9,14 @@ use crate::codec::key;
 use crate::datum::Value;
 use crate::error::{Kind, Result, bail, error};
 use crate::plan::{Expr, Insert, Operator, Plan, Slot, Target};
+use crate::store::Txn;
 use crate::store::rows::{Duplicate, Row, checked};
 
 /// Maximum number of rows that are taken from a temporary file at once. They get consecutive ids.
 const SPILLED_ROWS: usize = 1024;
+
+/// Prepares the lookups of claims, and of other keys.
+type Fetch = fn(&mut Txn, Vec<Bytes>, Vec<Bytes>) -> Result<()>;
 
 impl Executor<'_> {
     pub(crate) fn insert(&mut self, insert: &Insert) -> Result<Changes> {
@@ -148,12 +152,18 @@ impl Executor<'_> {
         let auto = table.auto_increment();
         let generated: Vec<bool> =
             rows.iter().map(|row| auto.is_some_and(|at| is_missing(&row[at]))).collect();
-        let rows = self.keyed_rows(table, rows, &generated)?;
+        // A second run could not take the same ids if some are given, nor all its rows from a stream.
+        let presumes = listed(insert).is_some()
+            && generated.iter().all(|it| *it == generated[0])
+            && !(insert.replace || insert.target.ignore)
+            && insert.target.assignments.is_empty();
+        let fetch: Fetch = if presumes { Txn::presume_absent } else { Txn::prefetch };
+        let rows = self.keyed_rows(table, rows, &generated, fetch)?;
         for (rows, generated) in rows.chunks(BATCH_ROWS).zip(generated.chunks(BATCH_ROWS)) {
             // The claims of the first batch were fetched with the floor.
             if changes.rows > before {
                 let (claims, parents) = self.lookups_of(table, rows)?;
-                self.txn()?.prefetch(claims, parents)?;
+                fetch(self.txn()?, claims, parents)?;
             }
             if insert.replace || !insert.target.assignments.is_empty() {
                 self.prefetch_duplicates(table, rows)?;
@@ -180,13 +190,14 @@ impl Executor<'_> {
 
     /// Assigns ids and keys to new rows, and prefetches the claims and parents of the first batch.
     ///
-    /// The floor of the counter is read along with the claims, which saves a round trip. It is rarely in the way; if
-    /// so, the ids are generated again.
+    /// Unless the floor of the counter is known, it is read along with the claims, which saves a round trip. It is rarely in
+    /// the way; if so, the ids are generated again.
     fn keyed_rows(
         &mut self,
         table: &Table,
         mut values: Vec<Vec<Value>>,
         generated: &[bool],
+        fetch: Fetch,
     ) -> Result<Vec<Row>> {
         let first = generated.iter().position(|it| *it);
         loop {
@@ -196,12 +207,15 @@ impl Executor<'_> {
                 values.into_iter().map(|it| txn.new_row(table, it)).collect::<Result<_>>()?;
             let (claims, mut others) =
                 self.lookups_of(table, &rows[..rows.len().min(BATCH_ROWS)])?;
-            others.extend(first.map(|_| floor_key(table.counter_id)));
-            self.txn()?.prefetch(claims, others)?;
+            let txn = self.txn()?;
             let Some(id) = first.map(|at| i128::from(id_of(table, &rows[at]))) else {
-                return Ok(rows);
+                return fetch(txn, claims, others).map(|()| rows);
             };
-            if id > self.txn()?.follow_floor(table.counter_id)? {
+            let needs_snapshot = !others.is_empty() || !claims.iter().all(|it| key::is_row_key(it));
+            let known = txn.known_floor(table.counter_id, needs_snapshot)?;
+            others.extend(known.is_none().then(|| floor_key(table.counter_id)));
+            fetch(txn, claims, others)?;
+            if id > known.map_or_else(|| txn.follow_floor(table.counter_id), Ok)? {
                 return Ok(rows);
             }
             values = rows.into_iter().map(|it| it.values).collect();

@@ -45,7 +45,7 @@ use contents::Unserved;
 pub(super) use contents::{CachedRead, Extent};
 use load::Load;
 pub(super) use mirror::Moment;
-use mirror::{Found, Mirror};
+use mirror::{Found, Mirror, VOUCHED_MS};
 use own::OwnWrites;
 pub(super) use own::{Exclusive, Writing};
 
@@ -170,6 +170,13 @@ impl RowCache {
         let may_serve = self.own.vouch(read, at).is_some() && is_written() != Some(true);
         self.reads.fetch_add((!may_serve).into(), Ordering::Relaxed);
         may_serve
+    }
+
+    /// Whether the write lease shows that no other server has written a key between a recent read and `now`. That counts as a read.
+    pub(super) fn is_unchanged(&self, key: &Bytes, read_at: Timestamp, now: Timestamp) -> bool {
+        self.reads.fetch_add(1, Ordering::Relaxed);
+        let voucher = self.own.vouch(&std::slice::from_ref(key), Moment::At(now));
+        voucher.is_some_and(|it| it.since <= read_at) && now <= read_at.after_ms(VOUCHED_MS)
     }
 
     pub(super) fn read<R: CachedRead>(self: &Arc<Self>, read: &R, at: Moment) -> Lookup<R::Output> {

@@ -7,14 +7,15 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use client::{LargeCommit, Lease, Transaction};
-use proto::txn::{Mutation, Op};
+use foldhash::HashSet;
+use proto::txn::{Assertion, Mutation, Op};
 use tokio::sync::oneshot;
 
 use super::buffer::{Buffer, Entry};
 use super::cache::Writing;
 use super::schema::Committing;
 use super::{Interrupt, Store};
-use crate::catalog::Table;
+use crate::catalog::{Table, is_floor_key};
 use crate::codec::key;
 use crate::error::{Error, Result, bail};
 
@@ -39,6 +40,8 @@ pub(super) struct Commit {
     pub(super) writes: Buffer,
     /// Locked keys that `inner` does not remember.
     pub(super) locks: Buffer,
+    /// Keys that must be absent if it writes them.
+    pub(super) presumed: HashSet<Bytes>,
     pub(super) entry_locks: EntryLocks,
     /// The definitions under which it has written.
     pub(super) tables: Vec<Arc<Table>>,
@@ -93,8 +96,8 @@ impl Commit {
         match (self.is_small() && self.entry_locks == EntryLocks::None).then(|| self.lease(store)) {
             Some(Ok((lease, committing))) => {
                 self.inner.limit_lock_wait(self.lock_wait);
-                let admitted =
-                    dirty_entries(self.writes).map(|it| admit_small(store, self.inner, it));
+                let admit = |writes| admit_small(store, self.inner, writes, &self.presumed);
+                let admitted = dirty_entries(self.writes).map(admit);
                 store.spawn(async move {
                     let outcome = match admitted {
                         Ok((inner, writing)) => end(writing, inner.commit_under(lease).await),
@@ -129,7 +132,7 @@ impl Commit {
     }
 
     fn run_small(self, store: &Store, lease: Option<Lease>) -> Result<()> {
-        let Commit { mut inner, writes, entry_locks, interrupt, .. } = self;
+        let Commit { mut inner, writes, presumed, entry_locks, interrupt, .. } = self;
         let writes = dirty_entries(writes)?;
         if entry_locks != EntryLocks::None {
             let newer = writes.keys().filter(|it| inner.has_locked_newer(it));
@@ -140,20 +143,23 @@ impl Commit {
                 (writes.keys().filter(needs_lock).cloned().collect(), inner.start_ts());
             interrupt.block_on(&store.runtime, inner.lock_keys(&keys, start_ts))??;
         }
-        let (mut inner, writing) = admit_small(store, inner, writes);
+        let (mut inner, writing) = admit_small(store, inner, writes, &presumed);
         interrupt.block_on(&store.runtime, inner.rewrite_locked_keys())??;
         // Not interruptible: the outcome would be unknown.
         end(writing, store.block_on(inner.commit_under(lease)))
     }
 
     fn run_large(self, store: &Store, lease: Option<Lease>) -> Result<()> {
-        let Commit { mut inner, writes, locks, entry_locks, interrupt, .. } = self;
+        let Commit { mut inner, writes, locks, presumed, entry_locks, interrupt, .. } = self;
         let start_ts = inner.start_ts();
         let writing = (!writes.is_empty()).then(|| admit(store, &mut inner, || None));
         let (mut commit, mut batches) = (inner.into_large_commit(), Batches::new(writes, locks));
         commit.pipeline(BATCHES_AHEAD);
         let mut prewrite = || -> Result<()> {
-            while let Some(batch) = batches.next()? {
+            while let Some(mut batch) = batches.next()? {
+                for new in batch.iter_mut().filter(|it| presumed.contains(&it.key)) {
+                    new.assertion = Some(Assertion::NotExists);
+                }
                 // It does not remember which of its rows are newer.
                 if entry_locks != EntryLocks::None {
                     let keys = batch.iter().map(|it| it.key.clone());
@@ -233,16 +239,23 @@ fn dirty_entries(mut writes: Buffer) -> Result<BTreeMap<Bytes, Entry>> {
     Ok(entries)
 }
 
-/// Hands dirty entries to the client's transaction, and [admits](admit) it if one of them is of a table.
+/// Hands dirty entries to the client's transaction, and [admits](admit) it if one of them is of a table, or raises a
+/// [floor](super::counter).
 fn admit_small(
     store: &Store,
     mut inner: Transaction,
     writes: BTreeMap<Bytes, Entry>,
+    presumed: &HashSet<Bytes>,
 ) -> (Transaction, Option<Writing>) {
     let keys = || (writes.len() <= LISTED_KEYS_MAX).then(|| writes.keys().cloned().collect());
-    let is_of_table = writes.keys().any(|it| key::is_of_table(it));
-    let writing = is_of_table.then(|| admit(store, &mut inner, keys));
+    let is_leased = |(key, entry): (&Bytes, &Entry)| {
+        key::is_of_table(key) || is_floor_key(key) && entry.value.is_some()
+    };
+    let writing = writes.iter().any(is_leased).then(|| admit(store, &mut inner, keys));
     for (key, entry) in writes {
+        if presumed.contains(&key) {
+            inner.insert(key.clone(), Bytes::new());
+        }
         match entry.value {
             Some(value) => inner.put(key, value),
             None => inner.delete(key),

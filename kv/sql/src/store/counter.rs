@@ -4,10 +4,14 @@
 //! An explicit value may lie in the batch of another server. So before a server writes one that is not in its own
 //! batch, it raises the counter's *floor* to it; and a statement that generates values reads the floor in its snapshot.
 //! If that is too old to show the raise, it cannot show the row either, and the two writes of its key conflict.
+//!
+//! A raise counts as a write of rows, so the holder of the [write lease](super::write_lease) need not read the floor each time.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
+use std::ops::Range;
 use std::sync::Arc;
 
+use client::Timestamp;
 use parking_lot::Mutex;
 
 use super::Store;
@@ -38,6 +42,28 @@ pub(super) struct Batch {
     end: i128,
     /// The stored floor is at least this.
     floor: i128,
+    /// The latest snapshot in which the floor was read.
+    followed: Timestamp,
+    /// The greatest value that a statement of this server has given explicitly.
+    given: i128,
+}
+
+/// Values that a run of a statement has taken from a batch.
+pub(super) struct Generated {
+    batch: Arc<SharedBatch>,
+    values: Range<i128>,
+}
+
+impl Generated {
+    /// Lets the next run take the same values, unless others were taken or given meanwhile. Nothing of this run may be committed.
+    pub(super) fn give_back(self) {
+        if let Ok(mut batch) = self.batch.try_lock()
+            && batch.next == self.values.end
+            && self.values.start > batch.floor.max(batch.given).max(batch.start - 1)
+        {
+            batch.next = self.values.start;
+        }
+    }
 }
 
 impl Store {
@@ -100,8 +126,11 @@ impl Store {
 
 impl Txn {
     /// Takes `count` consecutive values for a column of a type, and returns the first one.
-    pub(crate) fn allocate(&self, counter: u64, ty: &Type, count: usize) -> Result<i128> {
-        self.allocate_from(&self.batch(counter), counter, ty, count as i128)
+    pub(crate) fn allocate(&mut self, counter: u64, ty: &Type, count: usize) -> Result<i128> {
+        let (batch, count) = (self.batch(counter), count as i128);
+        let first = self.allocate_from(&batch, counter, ty, count)?;
+        self.generated = Some(Generated { batch, values: first..first + count });
+        Ok(first)
     }
 
     /// Takes a handle for a row of a table without a primary key. Each table has a batch of its own: a restored one
@@ -130,7 +159,7 @@ impl Txn {
     pub(crate) fn exclude(&self, counter: u64, ty: &Type, values: &[i128]) -> Result<()> {
         let (batch, greatest) = (self.batch(counter), values.iter().copied().max().unwrap_or(0));
         let mut batch = self.options.interrupt.block_on(&self.store.runtime, batch.lock())?;
-        batch.next = batch.next.max(greatest + 1);
+        (batch.next, batch.given) = (batch.next.max(greatest + 1), batch.given.max(greatest));
         if values.iter().any(|it| *it > batch.floor && !(batch.start..batch.end).contains(it)) {
             *batch = self.reserve(counter, ty, Batch { floor: greatest, ..*batch }, 0)?;
         }
@@ -143,7 +172,25 @@ impl Txn {
             (i128::from(decode_counter(self.get(&floor_key(counter))?)?), self.batch(counter));
         let mut batch = self.options.interrupt.block_on(&self.store.runtime, batch.lock())?;
         (batch.next, batch.floor) = (batch.next.max(floor + 1), batch.floor.max(floor));
+        batch.followed = batch.followed.max(self.read_ts);
         Ok(floor)
+    }
+
+    /// Returns the floor of a counter if the write lease shows that no other server has raised it since it was read. Unless the
+    /// statement `needs_snapshot` anyway, this does not give it one.
+    pub(crate) fn known_floor(
+        &mut self,
+        counter: u64,
+        needs_snapshot: bool,
+    ) -> Result<Option<i128>> {
+        if self.is_serializable() || !self.store.cache.is_leased() {
+            return Ok(None);
+        }
+        let now = if needs_snapshot { self.snapshot()? } else { self.recent_ts()? };
+        let batch = self.batch(counter);
+        let batch = *self.options.interrupt.block_on(&self.store.runtime, batch.lock())?;
+        let is_known = self.store.cache.is_unchanged(&floor_key(counter), batch.followed, now);
+        Ok(is_known.then_some(batch.floor))
     }
 
     fn batch(&self, counter: u64) -> Arc<SharedBatch> {

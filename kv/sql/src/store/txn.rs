@@ -19,6 +19,7 @@
 mod cached;
 mod group;
 mod locks;
+mod presumed;
 mod settled;
 
 use std::collections::BTreeMap;
@@ -29,13 +30,14 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use client::Timestamp;
-use foldhash::{HashMap, HashMapExt};
+use foldhash::{HashMap, HashMapExt, HashSet};
 use futures_util::future::try_join_all;
 use proto::txn::ReadPoint;
 
 use super::buffer::{Buffer, ENTRY_BYTES, Entry};
 use super::cache::Moment;
 use super::commit::{Commit, EntryLocks, Outcome, all_keys};
+use super::counter::Generated;
 use super::guard::OwnStripes;
 use super::schema::schema_changed;
 use super::turns::Held;
@@ -46,6 +48,7 @@ use crate::codec::range::KeyRange;
 use crate::error::{Cause, Error, Result, bail, error};
 
 pub(super) use group::Group;
+pub(super) use presumed::Doubt;
 use settled::Settled;
 
 /// Maximum number of locks that the client's transaction remembers, and that one call takes beyond them.
@@ -147,6 +150,10 @@ pub(crate) struct Txn {
     settled: Settled,
     /// Values that the running statement has fetched in advance.
     prefetched: HashMap<Bytes, Option<Bytes>>,
+    /// Keys that it has not read, and that its commit must find absent.
+    presumed: HashSet<Bytes>,
+    /// The values for `AUTO_INCREMENT` that it has taken last.
+    pub(super) generated: Option<Generated>,
     /// The definitions under which it has written.
     tables: BTreeMap<Name, Arc<Table>>,
     /// The number of written rows, by the id of their table.
@@ -209,6 +216,8 @@ impl Txn {
             surplus_lock_bytes: 0,
             settled: Settled::default(),
             prefetched: HashMap::new(),
+            presumed: HashSet::default(),
+            generated: None,
             tables: BTreeMap::new(),
             changes: BTreeMap::new(),
             first_read: None,
@@ -363,6 +372,7 @@ impl Txn {
             inner,
             writes: self.buffer.take(),
             locks: self.further_locks.take(),
+            presumed: take(&mut self.presumed),
             tables: take(&mut self.tables).into_values().collect(),
             lock_wait: self.options.lock_wait,
             interrupt: self.options.interrupt.clone(),
@@ -530,6 +540,15 @@ impl Txn {
             self.choose_snapshot(true)?;
         }
         Ok(self.read_ts)
+    }
+
+    /// Returns a timestamp that is no older than the running statement, without giving that a snapshot.
+    pub(super) fn recent_ts(&self) -> Result<Timestamp> {
+        if self.is_timeless && !self.is_fresh {
+            self.wait(self.store.txns.timestamp())
+        } else {
+            Ok(self.read_ts)
+        }
     }
 
     /// Begins a writing statement without a snapshot. Returns the catalog that has to stay recent until it ends.

@@ -56,6 +56,7 @@ fn common_statements_take_the_short_way() {
             "timestamp read read",
         ),
         ("BEGIN; SELECT 1; COMMIT", ""),
+        ("INSERT INTO t VALUES (8, 8), (9, 9)", "timestamp prewrite"),
         ("BEGIN; INSERT INTO log VALUES (1), (2); COMMIT", "timestamp timestamp prewrite"),
         (
             "SET TRANSACTION ISOLATION LEVEL READ COMMITTED; BEGIN; SELECT k FROM t WHERE id = 1; \

@@ -13,6 +13,7 @@ mod equivalents;
 mod flags;
 mod foreign_keys;
 mod histories;
+mod inserts;
 mod json_keys;
 mod large;
 mod limits;

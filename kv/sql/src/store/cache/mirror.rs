@@ -26,7 +26,7 @@ const OVERTAKING_MAX: Cost = 1024 * REQUEST;
 
 /// Milliseconds after a refresh for which the write lease stands in for the next one. That bounds the harm of a client that writes
 /// rows without a SQL server.
-const VOUCHED_MS: u64 = 1000;
+pub(super) const VOUCHED_MS: u64 = 1000;
 
 /// The same while keys are pending, which only a refresh makes readable again.
 const VOUCHED_PENDING_MS: u64 = 50;

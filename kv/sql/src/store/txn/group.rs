@@ -27,6 +27,7 @@ use tokio::sync::oneshot;
 
 use super::{Isolation, Txn, TxnOptions, changed};
 use crate::error::{Kind, Result, error};
+use crate::store::counter::Generated;
 use crate::store::guard::OwnStripes;
 use crate::store::turns::{Held, Ticket, Woken};
 use crate::store::{ATTEMPTS_MAX, Interrupt, Store};
@@ -111,6 +112,9 @@ struct Member<'a> {
     held: Option<Turn>,
     /// Its choices among guards, for whose turns it may have waited.
     stripes: Option<OwnStripes>,
+    /// Whether its last run has [presumed](super::presumed) keys, and the ids that it has taken.
+    has_presumed: bool,
+    generated: Option<Generated>,
 }
 
 impl Store {
@@ -135,6 +139,8 @@ impl Store {
             began: None,
             held: None,
             stripes: None,
+            has_presumed: false,
+            generated: None,
         };
         let mut group = member.host()?;
         loop {
@@ -145,6 +151,9 @@ impl Store {
                     if (error.is_conflict() || (error.kind == Kind::LockTimeout && is_hasty))
                         && member.attempts + 1 < ATTEMPTS_MAX =>
                 {
+                    if member.has_presumed {
+                        self.doubt.raise();
+                    }
                     member.attempts += 1;
                     member.host()?
                 }
@@ -155,6 +164,7 @@ impl Store {
                     member.host()?
                 }
             };
+            member.generated.take().into_iter().for_each(Generated::give_back);
         }
     }
 }
@@ -222,6 +232,8 @@ impl Member<'_> {
         sharing.may_wait = self.waits_left > 0;
         let is_host = group.members.is_empty();
         let ran = if is_host { group.run(body) } else { group.run_guest(self.options, body) };
+        self.has_presumed = is_host && !group.txn.presumed.is_empty();
+        self.generated = group.txn.generated.take();
         let is_over = match &ran {
             Ran::Ended(Ok(_)) => false,
             Ran::Ended(Err(error)) => is_host || error.is_conflict(),
@@ -297,7 +309,10 @@ impl Group {
     }
 
     fn run<T>(&mut self, body: impl FnMut(&mut Txn) -> Result<T>) -> Ran<T> {
-        let result = self.txn.write(body);
+        let mut result = self.txn.write(body);
+        if self.members.is_empty() {
+            result = self.txn.check_presumed(result);
+        }
         // After a failure it may hold the lock of a row that is newer than the snapshot.
         self.txn.is_fresh = result.is_ok() && !self.txn.is_timeless;
         self.sharing().busy.take().map_or(Ran::Ended(result), Ran::Busy)
