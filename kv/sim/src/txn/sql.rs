@@ -1,10 +1,11 @@
-//! Workload of SQL servers: the lists and the bank of [`workload`](super::workload), as statements, and [`families`].
+//! Workload of SQL servers: the lists and the bank of [`workload`](super::workload), as statements, [`families`] and [`tickets`].
 //!
 //! Each client is a SQL server with one session, and now and then with a crowd of them. Statements run in [fibers](sql::Fiber), so the world's events drive
 //! the planner, the executor and the commit as a runtime would. In some runs the servers write in [`shifts`].
 
 mod families;
 mod shifts;
+mod tickets;
 
 use std::pin::pin;
 use std::sync::{Arc, LazyLock, PoisonError};
@@ -36,12 +37,13 @@ const ROWS: u64 = 4;
 const ROW_CACHES: [usize; 4] = [0, 4 << 10, 16 << 10, 64 << 10];
 
 /// Statements that any number of clients may run, also after one has died among them.
-const SET_UP: [&str; 5] = [
+const SET_UP: [&str; 6] = [
     "SET innodb_lock_wait_timeout = 2, lock_wait_timeout = 2",
     "CREATE TABLE IF NOT EXISTS lists (id INT PRIMARY KEY, items TEXT)",
     "CREATE TABLE IF NOT EXISTS accounts (id INT PRIMARY KEY, balance INT, KEY (balance))",
     "INSERT IGNORE INTO lists VALUES (0, ''), (1, ''), (2, ''), (3, '')",
     "INSERT IGNORE INTO accounts VALUES (0, 0), (1, 0), (2, 0), (3, 0)",
+    tickets::SET_UP,
 ];
 
 /// Statements that build the index of the bank anew.
@@ -120,7 +122,8 @@ impl Connection {
                     .contains(&error.kind);
             let is_explained = explained.contains(&error.kind)
                 || is_overtaken
-                || families::may_fail_with(text, error.kind);
+                || families::may_fail_with(text, error.kind)
+                || tickets::may_fail_with(text, error.kind);
             assert!(is_explained, "`{text}` fails: {error}");
         }
         result
@@ -193,7 +196,7 @@ impl SqlProgram {
     async fn transact(&mut self) -> sql::Result<()> {
         self.begin();
         let id = self.random(ROWS);
-        let steps = match self.random(44) {
+        let steps = match self.random(50) {
             0 => {
                 // Nobody holds a safe point, so this also fails transactions that are still open.
                 let transactions = Transactions::new(self.program.cluster.clone());
@@ -218,6 +221,10 @@ impl SqlProgram {
             27..32 => return self.transfer().await,
             32..36 => {
                 self.poll_beside_append(id).await?;
+                Vec::new()
+            }
+            36..42 => {
+                self.issue_ticket().await?;
                 Vec::new()
             }
             _ => {

@@ -69,13 +69,14 @@ impl SqlProgram {
     async fn write(&mut self) -> sql::Result<()> {
         self.begin();
         let id = self.random(ROWS);
-        match self.random(16) {
+        match self.random(20) {
             0..4 => return self.autocommit(id, self.random(3) > 0).await,
             4..9 => return self.append_in_public(id).await,
             9 => return self.appends().await,
             10 => return self.transfer().await,
             11 => self.crowd(id, self.random(3) > 0).await?,
             12..14 => self.poll_beside_append(id).await?,
+            14..18 => self.issue_ticket().await?,
             _ => self.forget_pause().await?,
         }
         self.note(Outcome::Committed, Vec::new());
