@@ -2,7 +2,8 @@
 
 Both sync each commit. The first table has the CPU time of all server processes for a transaction of sysbench, and the
 second for statements that visit all rows. THREADS, WORKLOADS, ROWS, TIME, RUNS and SCAN_ROWS set the load; an empty
-WORKLOADS or SCAN_ROWS leaves its table out. MariaDB takes the port PORT."""
+WORKLOADS or SCAN_ROWS leaves its table out. A small REGION_SIZE spreads the table over several regions. MariaDB takes
+the port PORT."""
 
 import contextlib
 import getpass
@@ -26,6 +27,7 @@ THREADS, ROWS = os.environ.get("THREADS", "16"), int(os.environ.get("ROWS", "100
 TIME, RUNS = os.environ.get("TIME", "10"), int(os.environ.get("RUNS", "3"))
 SCAN_ROWS = [int(it) for it in os.environ.get("SCAN_ROWS", "50000 500000").split()]
 PORT = int(os.environ.get("PORT", "24000"))
+REGION_SIZE = os.environ.get("REGION_SIZE")
 SCANS = [
     "SELECT COUNT(*) FROM sbtest1",
     "SELECT id, c FROM sbtest1 ORDER BY c LIMIT 10",
@@ -106,7 +108,8 @@ def start_mariadb(stack: contextlib.ExitStack, folder: pathlib.Path, pool: str =
 
 def start_systems(cluster: Cluster) -> list[System]:
     """Starts a SQL server on three stores, and MariaDB."""
-    [server] = cluster.start(stores=3, servers=1)
+    flags = [f"--region-size={REGION_SIZE}"] if REGION_SIZE else []
+    [server] = cluster.start(stores=3, servers=1, store_flags=flags)
     cluster.wait_for_copies()
     roles = [[it.child.pid for it in role] for role in [[server], cluster.stores, [cluster.scheduler]]]
     return [System(server.ports["mysql"], roles), start_mariadb(cluster, cluster.folder / "mariadb")]
