@@ -12,6 +12,7 @@ mod guard;
 mod interrupt;
 mod local;
 mod named_locks;
+mod reserved;
 pub(crate) mod rows;
 mod schema;
 mod statistics;

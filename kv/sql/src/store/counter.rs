@@ -8,13 +8,12 @@
 //! A raise counts as a write of rows, so the holder of the [write lease](super::write_lease) need not read the floor each time.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
-use std::ops::Range;
 use std::sync::Arc;
 
-use client::Timestamp;
 use parking_lot::Mutex;
 
 use super::Store;
+use super::reserved::{Batch, Generated, SharedBatch};
 use super::txn::{Isolation, Txn, TxnOptions};
 use crate::catalog::{counter_key, decode_counter, floor_key};
 use crate::codec::key::TEMPORARY_IDS;
@@ -29,42 +28,6 @@ const HANDLE_COUNTER: u64 = 0;
 
 /// The batches of this server, by counter; those of handles by the inverted id of their table.
 pub(super) type Batches = Mutex<HashMap<u64, Arc<SharedBatch>>>;
-
-/// Its lock is held during a reservation, so it must not block the thread.
-type SharedBatch = tokio::sync::Mutex<Batch>;
-
-/// Values that no other server generates: from `start` to before `end`.
-#[derive(Clone, Copy, Default)]
-pub(super) struct Batch {
-    start: i128,
-    /// The next value to be generated; above `end` once the floor has passed the batch.
-    next: i128,
-    end: i128,
-    /// The stored floor is at least this.
-    floor: i128,
-    /// The latest snapshot in which the floor was read.
-    followed: Timestamp,
-    /// The greatest value that a statement of this server has given explicitly.
-    given: i128,
-}
-
-/// Values that a run of a statement has taken from a batch.
-pub(super) struct Generated {
-    batch: Arc<SharedBatch>,
-    values: Range<i128>,
-}
-
-impl Generated {
-    /// Lets the next run take the same values, unless others were taken or given meanwhile. Nothing of this run may be committed.
-    pub(super) fn give_back(self) {
-        if let Ok(mut batch) = self.batch.try_lock()
-            && batch.next == self.values.end
-            && self.values.start > batch.floor.max(batch.given).max(batch.start - 1)
-        {
-            batch.next = self.values.start;
-        }
-    }
-}
 
 impl Store {
     /// Sets the next value of a temporary table's counter, which only this server has.

@@ -27,8 +27,8 @@ use tokio::sync::oneshot;
 
 use super::{Isolation, Txn, TxnOptions, changed};
 use crate::error::{Kind, Result, error};
-use crate::store::counter::Generated;
 use crate::store::guard::OwnStripes;
+use crate::store::reserved::Generated;
 use crate::store::turns::{Held, Ticket, Woken};
 use crate::store::{ATTEMPTS_MAX, Interrupt, Store};
 
