@@ -401,19 +401,19 @@ fn servers_that_write_in_shifts_read_what_a_server_without_a_cache_reads() {
     }
 }
 
-/// Returns the holder of the lease, which has generated the id 1 in the table `a`, and a session of another server.
-fn held_with_counter() -> (Arc<Stores>, Cached, Session) {
-    let (stores, other) = table(100);
+/// Returns the holder of the lease, which has generated the id 1 in the table `a`.
+fn held_with_counter() -> (Arc<Stores>, Cached) {
+    let (stores, _) = table(100);
     let mut holder = warm(&stores);
     holder.run("CREATE TABLE a (id INT AUTO_INCREMENT PRIMARY KEY, v INT)");
     assert!(read_for(&stores, &mut holder.session, 1200));
     assert_eq!(holder.run("INSERT INTO a (v) VALUES (1)").0, "1 affected, id 1");
-    (stores, holder, other)
+    (stores, holder)
 }
 
 #[test]
 fn the_holder_generates_ids_without_a_read() {
-    let (_stores, mut holder, _) = held_with_counter();
+    let (_stores, mut holder) = held_with_counter();
     for (statements, id) in [("", 2), ("BEGIN;", 3), ("", 4)] {
         let insert = format!("{statements} INSERT INTO a (v) VALUES (0)");
         assert_eq!(holder.run(&insert), (format!("1 affected, id {id}"), 0));
@@ -423,7 +423,9 @@ fn the_holder_generates_ids_without_a_read() {
 #[test]
 fn the_holder_skips_an_id_that_another_server_has_yet_to_commit() {
     for begin in ["", "BEGIN;"] {
-        let (_stores, mut holder, mut other) = held_with_counter();
+        let (stores, mut holder) = held_with_counter();
+        // A server that has written before would object to the lease anyway.
+        let mut other = stores.connect();
         execute(&mut other, "BEGIN OPTIMISTIC; INSERT INTO a VALUES (2, 2)").unwrap();
         let insert = format!("{begin} INSERT INTO a (v) VALUES (3)");
         assert_eq!(holder.run(&insert).0, "1 affected, id 3");
@@ -432,7 +434,7 @@ fn the_holder_skips_an_id_that_another_server_has_yet_to_commit() {
 
 #[test]
 fn a_server_that_only_inserts_keeps_the_lease() {
-    let (stores, mut holder, _) = held_with_counter();
+    let (stores, mut holder) = held_with_counter();
     let mut reads = 0;
     for _ in 0..1500 {
         stores.advance(10);

@@ -1,6 +1,6 @@
 //! A step needs only the writes of its own keys.
 
-use engine::Batch;
+use engine::{Batch, Cf, Range};
 use txn::WrittenKeys;
 
 use crate::store::{Store, commit, prewrite, put, rollback};
@@ -23,4 +23,11 @@ fn a_hot_key_needs_the_whole_batch() {
     }
     assert_eq!(written.affecting(&batch, &rollback(100, &["a"])), None);
     assert_eq!(written.affecting(&batch, &rollback(100, &["b"])), Some(vec![]));
+}
+
+#[test]
+fn a_removed_range_needs_the_whole_batch() {
+    let mut batch = Batch::new();
+    batch.delete_range(Cf::Write, Range::all());
+    assert_eq!(WrittenKeys::default().affecting(&batch, &rollback(10, &["a"])), None);
 }
