@@ -44,7 +44,6 @@ pub(crate) use user::{AccountName, Level, Password, Privilege, User};
 
 pub(crate) const VERSION_KEY: Bytes = Bytes::from_static(b"m_version");
 pub(crate) const WRITER_KEY: Bytes = Bytes::from_static(b"m_writer");
-
 const FLOOR_PREFIX: &str = "m_floor/";
 pub(crate) const OBJECT_PREFIX: &str = "m_object/";
 const TABLE_PREFIX: &str = "m_object/table/";

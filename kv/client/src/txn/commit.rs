@@ -106,7 +106,7 @@ impl Transaction {
             }
         };
         if has_locks {
-            txns.finish_later(keys, (start_ts, commit_ts), self.is_contended);
+            txns.finish_later(keys, start_ts, commit_ts, self.is_contended);
         }
         Ok(commit_ts)
     }
@@ -127,7 +127,8 @@ impl Transactions {
     fn finish_later(
         self,
         keys: Vec<Bytes>,
-        (start_ts, commit_ts): (Timestamp, Timestamp),
+        start_ts: Timestamp,
+        commit_ts: Timestamp,
         is_contended: bool,
     ) {
         let noted = self.finishing.note(start_ts, commit_ts);

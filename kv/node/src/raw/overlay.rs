@@ -155,18 +155,11 @@ impl Overlay<'_> {
             || index.is_in_range_after(len.checked_sub(1), cf, key)
     }
 
-    /// Returns a view with the writes so far. Drop it before the batch grows, or the index is copied.
-    pub(crate) fn view(&self) -> engine::Result<Arc<dyn View>> {
-        match self.batch.is_empty() {
-            true => self.below().cloned(),
-            false => Ok(Arc::new(self.overlaid()?)),
-        }
-    }
-
-    /// Returns a view on which a step of a transaction has the same result as on [`Overlay::view`].
+    /// Returns a view with those of the writes so far that can affect a step of a transaction. Drop it before the batch grows, or
+    /// the index is copied.
     pub(crate) fn view_for(&mut self, step: &proto::txn::Write) -> engine::Result<Arc<dyn View>> {
         let Some(positions) = self.txn_keys.affecting(&self.batch, step) else {
-            return self.view();
+            return Ok(Arc::new(self.overlaid()?));
         };
         let below = Arc::clone(self.below()?);
         if positions.is_empty() {

@@ -73,7 +73,7 @@ fn a_walk_over_prefixes_reads_no_stored_values() {
     overlay.batch.delete(Cf::Write, vec![1]);
     let mut walk = Walk::new(Cf::Write, Range::all(), Direction::Forward);
     walk.needs_prefixes_only = true;
-    let pairs = walked(&*overlay.view().unwrap(), walk, Next::Pair);
+    let pairs = walked(&overlay.overlaid().unwrap(), walk, Next::Pair);
     assert_eq!(pairs, [(vec![0], vec![0; 10]), (vec![2], vec![2; 10])]);
 }
 
