@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use parking_lot::{Condvar, Mutex};
 
 use super::Shared;
-use super::draining::Draining;
+use super::draining::{Draining, Locked};
 use super::segment::Segment;
 use crate::Result;
 use crate::folder::failed;
@@ -131,10 +131,14 @@ impl Threads {
 }
 
 fn merge(shared: &Shared) {
-    let mut draining = Draining::default();
+    let (mut draining, mut locked) = (Draining::default(), Locked::default());
     let mut postpone = |sealed: &[Arc<Segment>]| {
         let large = sealed.iter().filter(|it| it.len() >= POSTPONED_BYTES_MIN);
-        draining.observe(large.map(|it| (it.id, it.live())), Instant::now())
+        let (locks, others): (Vec<_>, Vec<_>) = large.partition(|it| it.is_of_locks());
+        let now = Instant::now();
+        let mut postponed = draining.observe(others.iter().map(|it| (it.id, it.live())), now);
+        postponed.extend(locked.observe(locks.iter().map(|it| (it.id, it.len())), now));
+        postponed
     };
     while shared.signal.wait_merge() {
         loop {

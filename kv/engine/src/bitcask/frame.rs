@@ -120,6 +120,8 @@ pub(super) struct Draft {
     /// Where the records of `ranges` start in the frame.
     range_offsets: Vec<u32>,
     pub(super) slots: Vec<Slot>,
+    /// Bytes of the records that put a key of [`Cf::Lock`].
+    pub(super) lock_bytes: u64,
 }
 
 impl Draft {
@@ -163,7 +165,9 @@ impl Draft {
                 prefix: Prefix::of(value),
             });
         }
-        Ok(Draft { bytes, ranges: plan.ranges, range_offsets, slots })
+        let locks = slots.iter().filter(|slot| slot.cf == Cf::Lock && slot.kind == Kind::Put);
+        let lock_bytes = locks.map(Slot::record_len).sum();
+        Ok(Draft { bytes, ranges: plan.ranges, range_offsets, slots, lock_bytes })
     }
 
     /// The size of the frame on disk in bytes.

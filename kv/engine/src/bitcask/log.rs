@@ -113,6 +113,8 @@ impl Shared {
             self.zero_ahead(&mut log, group)?;
         }
         self.commit_group(&mut log, group)?;
+        let locks = group.iter().filter_map(|it| it.draft.as_ref()).map(|it| it.lock_bytes);
+        log.segment.locks.fetch_add(locks.sum(), Ordering::Relaxed);
         let bytes = frame_bytes(group);
         if log.buffer.len() as u64 == bytes {
             self.cache.append(log.segment.id, (log.end - bytes) as u32, &log.buffer);

@@ -29,7 +29,9 @@ pub(super) struct Segment {
     pub(super) last_seq: AtomicU64,
     /// Bytes of records that put.
     pub(super) puts: AtomicU64,
-    /// Bytes of those of them that are the newest of their key.
+    /// Bytes of those of them that were written to [`Cf::Lock`](crate::Cf::Lock) since the start.
+    pub(super) locks: AtomicU64,
+    /// Bytes of the puts that are the newest of their key.
     pub(super) live: AtomicU64,
     /// Bytes of tombstone records.
     pub(super) removals: AtomicU64,
@@ -54,6 +56,7 @@ impl Segment {
             clean_seq: AtomicU64::new(head.clean_seq),
             last_seq: AtomicU64::new(0),
             puts: AtomicU64::new(0),
+            locks: AtomicU64::new(0),
             live: AtomicU64::new(0),
             removals: AtomicU64::new(0),
             hinted: AtomicBool::new(false),
@@ -134,6 +137,12 @@ impl Segment {
     /// Bytes of records that were overwritten or removed.
     pub(super) fn dead(&self) -> u64 {
         self.puts.load(Ordering::Relaxed).saturating_sub(self.live.load(Ordering::Relaxed))
+    }
+
+    /// Whether locks are at least half of its live bytes, even if none of its other puts is dead.
+    pub(super) fn is_of_locks(&self) -> bool {
+        let [puts, locks] = [&self.puts, &self.locks].map(|it| it.load(Ordering::Relaxed));
+        self.live() > 2 * puts.saturating_sub(locks)
     }
 
     /// Estimates the bytes that a merge copies: frames are dropped with their records.

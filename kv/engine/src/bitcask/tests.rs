@@ -522,6 +522,24 @@ fn a_postponed_segment_is_not_read_unless_it_is_damaged_or_space_is_short() {
 }
 
 #[test]
+fn a_segment_is_of_locks_only_while_they_are_most_of_what_lives_in_it() {
+    let engine = start(&MemFs::new()).unwrap();
+    let write = |cf, keys: std::ops::Range<u8>, value: Option<&'static [u8]>| {
+        let mut batch = Batch::new();
+        batch.extend(keys.map(|key| Bytes::from(vec![key])).map(|key| match value {
+            Some(value) => crate::Write::Put { cf, key, value: value.into() },
+            None => crate::Write::Delete { cf, key },
+        }));
+        engine.write(batch, Durability::Never).unwrap();
+        engine.shared.log.lock().segment.is_of_locks()
+    };
+    assert!(!write(Cf::Write, 0..10, Some(b"record")));
+    assert!(write(Cf::Lock, 0..100, Some(b"a lock")));
+    assert!(write(Cf::Lock, 0..80, None));
+    assert!(!write(Cf::Lock, 80..95, None));
+}
+
+#[test]
 fn a_scrub_finds_each_damaged_value_in_pieces_of_any_size() {
     let fs = MemFs::new();
     let engine = start(&fs).unwrap();
