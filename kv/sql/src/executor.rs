@@ -13,6 +13,7 @@ mod profile;
 mod random;
 mod rows;
 mod sorter;
+mod spilled_row;
 
 mod aggregates;
 mod ahead;

@@ -6,7 +6,8 @@
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::ops::Range;
 
-use super::sorter::{Sorted, decode, encode};
+use super::sorter::Sorted;
+use super::spilled_row::{decode, encode};
 use crate::datum::Value;
 use crate::error::Result;
 use crate::spill::{Run, TempFile};

@@ -5,7 +5,8 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use super::memory::Reservation;
-use super::sorter::{Keyed, account, decode, encode};
+use super::sorter::{Keyed, account};
+use super::spilled_row::{decode, encode};
 use crate::error::Result;
 use crate::spill::{Run, TempFile, TempSpace};
 use crate::store::Interrupt;

@@ -8,10 +8,11 @@ use std::vec;
 use bytes::Bytes;
 
 use super::memory::Reservation;
+use super::spilled_row::{decode, encode};
 use crate::datum::Value;
 use crate::error::Result;
 use crate::fiber;
-use crate::spill::{Run, TempFile, TempSpace, damaged};
+use crate::spill::{Run, TempFile, TempSpace};
 
 /// A sorter takes this part of a statement's memory. Sorting that much does not delay an interrupt for long.
 const MEMORY_SHARE: usize = 8;
@@ -132,15 +133,6 @@ impl Sorter {
         self.memory = self.memory.sibling();
         Ok(())
     }
-}
-
-/// Encodes a row for a temporary file.
-pub(super) fn encode(row: &[Value]) -> Vec<u8> {
-    rmp_serde::to_vec(row).expect("memory takes all bytes")
-}
-
-pub(super) fn decode(row: &[u8]) -> Result<Vec<Value>> {
-    rmp_serde::from_slice(row).map_err(|_| damaged())
 }
 
 pub(super) fn account(memory: &mut Reservation, (key, row): &Keyed) -> Result<()> {
