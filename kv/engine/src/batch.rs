@@ -107,6 +107,12 @@ impl Batch {
     }
 }
 
+impl Extend<Write> for Batch {
+    fn extend<I: IntoIterator<Item = Write>>(&mut self, writes: I) {
+        self.writes.extend(writes);
+    }
+}
+
 impl IntoIterator for Batch {
     type Item = Write;
     type IntoIter = std::vec::IntoIter<Write>;

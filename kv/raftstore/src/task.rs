@@ -140,14 +140,14 @@ pub struct Written {
     pub puts: u64,
     /// Number of keys that were removed, without the locks of transactions.
     pub deletes: u64,
-    /// Number of ranges that were removed.
+    /// Number of ranges that were removed, without those of the locks of transactions.
     pub ranges: u64,
 }
 
 impl Written {
-    /// Counts the writes of a batch to some column families.
-    fn of(batch: &Batch, families: &[Cf]) -> Written {
-        let mut written = Written::default();
+    /// Counts the writes of a batch to the column families of a machine.
+    fn of<M: StateMachine>(batch: &Batch) -> Written {
+        let (mut written, families) = (Written::default(), M::FAMILIES);
         for write in batch.writes() {
             match write {
                 Write::Put { cf, key, value } if families.contains(cf) => {
@@ -157,7 +157,9 @@ impl Written {
                 Write::Delete { cf, .. } if families.contains(cf) => {
                     written.deletes += u64::from(*cf != Cf::Lock)
                 }
-                Write::DeleteRange { cf, .. } if families.contains(cf) => written.ranges += 1,
+                Write::DeleteRange { cf, range } if families.contains(cf) => {
+                    written.ranges += u64::from(*cf != Cf::Lock || M::reports(&range.start));
+                }
                 _ => {}
             }
         }
@@ -196,7 +198,7 @@ impl<R> Applied<R> {
 
     /// Takes note of the writes of a batch to the column families of a machine.
     pub(crate) fn add_writes<M: StateMachine>(&mut self, batch: &Batch) {
-        self.written += Written::of(batch, M::FAMILIES);
+        self.written += Written::of::<M>(batch);
         self.key_hashes.extend(batch.writes().iter().filter_map(|write| match write {
             Write::Put { cf, key, .. } | Write::Delete { cf, key } if M::FAMILIES.contains(cf) => {
                 M::reports(key).then(|| key_hash(key))

@@ -1,5 +1,6 @@
 //! Replicated commands: their encoding in the log of a region, and their execution.
 
+mod bulk;
 mod commit;
 mod conflict;
 mod gc;
@@ -98,6 +99,9 @@ pub fn execute(view: &dyn View, command: &Command) -> engine::Result<Executed> {
 /// # Errors
 /// As there.
 pub fn execute_on(view: Arc<dyn View>, command: &Command) -> engine::Result<Executed> {
+    if let Some(executed) = bulk::execute(&*view, command) {
+        return Ok(executed);
+    }
     match Vacancies::for_keys(&view, &command.write.target()) {
         Some(vacancies) => execute(&vacancies, command),
         None => execute(&*view, command),

@@ -8,7 +8,7 @@
 //! - [`mvcc`]: reading and changing them. [`read`](fn@read), [`scan`]: reads that respect locks.
 //! - [`command`]: the writes. [`describe_changes`]: their results, for clients that keep copies of keys.
 //! - [`Gaps`]: a cache of where keys are deleted, which scans skip. It is the only part with lasting state.
-//! - [`WrittenKeys`]: the part of an unwritten batch that a command has to see.
+//! - [`WrittenKeys`]: the part of an unwritten batch that a command has to see. [`join_unlocks`] shortens the finished batch.
 //!
 //! # How a region runs it
 //!
@@ -45,6 +45,7 @@
 //!    requests a timestamp from the scheduler in its own term, and after each change of the region's range. That
 //!    raises `max_read_ts`; until then it proposes prewrites with `None`, and their commits have two phases.
 
+mod arena;
 mod changes;
 mod command;
 mod error;
@@ -59,6 +60,8 @@ mod read;
 mod record;
 mod reduce;
 mod scan;
+mod sorted_keys;
+mod unlocked;
 mod vacancies;
 mod versions;
 mod visibility;
@@ -74,4 +77,5 @@ pub use mvcc::{MvccTxn, Reader};
 pub use read::read;
 pub use record::Record;
 pub use reduce::reduce;
+pub use unlocked::join_unlocks;
 pub use written::WrittenKeys;

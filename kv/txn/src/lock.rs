@@ -3,8 +3,13 @@
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use proto::txn::{LockInfo, LockKind, Timestamp};
 
+use crate::arena::Arena;
+
 /// Longest value that is stored in the lock and the record, in bytes, and not apart from them.
 pub const SHORT_VALUE_BYTES_MAX: usize = 255;
+
+/// Bytes of a lock before its primary key.
+const HEAD_BYTES: usize = 34;
 
 /// Bit 0 of the flags: a short value follows.
 const SHORT_VALUE: u8 = 1;
@@ -48,38 +53,61 @@ impl Lock {
     /// ```
     #[must_use]
     pub fn encode(&self) -> Bytes {
-        // Exactly its size, so that it is allocated once.
-        let value = self.short_value.as_ref().map_or(0, |it| 4 + it.len());
+        let short_value = self.short_value.as_deref();
+        let mut out = BytesMut::with_capacity(self.encoded_len(short_value));
+        self.put(short_value, &mut out);
+        out.freeze()
+    }
+
+    /// Encodes it with a borrowed short value instead of its own.
+    pub(crate) fn encode_in(&self, short_value: Option<&[u8]>, arena: &mut Arena) -> Bytes {
+        arena.add(self.encoded_len(short_value), |out| self.put(short_value, out))
+    }
+
+    /// Returns the exact size, so that the bytes are allocated once.
+    fn encoded_len(&self, short_value: Option<&[u8]>) -> usize {
+        let value = short_value.map_or(0, |it| 4 + it.len());
         let keys = self.secondaries.as_ref();
         let keys = keys.map_or(0, |keys| 4 + keys.iter().map(|it| 4 + it.len()).sum::<usize>());
-        let mut out = BytesMut::with_capacity(38 + self.primary.len() + value + keys);
-        out.put_u8(match self.kind {
+        HEAD_BYTES + 4 + self.primary.len() + value + keys
+    }
+
+    fn put(&self, short_value: Option<&[u8]>, out: &mut BytesMut) {
+        let mut head = [0; HEAD_BYTES];
+        head[0] = match self.kind {
             LockKind::Put => b'P',
             LockKind::Delete => b'D',
             LockKind::Lock => b'L',
             LockKind::Pessimistic => b'S',
-        });
-        let short_value = if self.short_value.is_some() { SHORT_VALUE } else { 0 };
-        out.put_u8(short_value | if self.secondaries.is_some() { ASYNC } else { 0 });
-        out.put_u64(self.start_ts.0);
-        out.put_u64(self.ttl_ms);
-        out.put_u64(self.for_update_ts.0);
-        out.put_u64(self.min_commit_ts.0);
-        put_bytes(&mut out, &self.primary);
-        if let Some(value) = &self.short_value {
-            put_bytes(&mut out, value);
+        };
+        head[1] = if short_value.is_some() { SHORT_VALUE } else { 0 };
+        head[1] |= if self.secondaries.is_some() { ASYNC } else { 0 };
+        let numbers = [self.start_ts.0, self.ttl_ms, self.for_update_ts.0, self.min_commit_ts.0];
+        head[2..].copy_from_slice(numbers.map(u64::to_be_bytes).as_flattened());
+        out.extend_from_slice(&head);
+        put_bytes(out, &self.primary);
+        if let Some(value) = short_value {
+            put_bytes(out, value);
         }
         if let Some(keys) = &self.secondaries {
             out.put_u32(keys.len() as u32);
-            keys.iter().for_each(|key| put_bytes(&mut out, key));
+            keys.iter().for_each(|key| put_bytes(out, key));
         }
-        out.freeze()
     }
 
     /// Decodes a lock, as slices of the bytes; `None` if they are not valid.
     #[must_use]
     pub fn decode(bytes: &Bytes) -> Option<Lock> {
-        let mut rest = bytes.clone();
+        let (lock, short_value) = Lock::parse_with(bytes, |key| bytes.slice_ref(key))?;
+        Some(Lock { short_value: short_value.map(|value| bytes.slice_ref(value)), ..lock })
+    }
+
+    /// Decodes a lock but for the bytes of its keys, and lends its short value apart from it.
+    pub(crate) fn parse(bytes: &[u8]) -> Option<(Lock, Option<&[u8]>)> {
+        Lock::parse_with(bytes, |_| Bytes::new())
+    }
+
+    fn parse_with(mut rest: &[u8], key: impl Fn(&[u8]) -> Bytes) -> Option<(Lock, Option<&[u8]>)> {
         let kind = match rest.try_get_u8().ok()? {
             b'P' => LockKind::Put,
             b'D' => LockKind::Delete,
@@ -92,12 +120,12 @@ impl Lock {
         let ttl_ms = rest.try_get_u64().ok()?;
         let for_update_ts = Timestamp(rest.try_get_u64().ok()?);
         let min_commit_ts = Timestamp(rest.try_get_u64().ok()?);
-        let primary = take_bytes(&mut rest)?;
+        let primary = key(take_bytes(&mut rest)?);
         let has_short_value = flags & SHORT_VALUE != 0;
         let short_value = if has_short_value { Some(take_bytes(&mut rest)?) } else { None };
         let secondaries = if flags & ASYNC != 0 {
             let count = rest.try_get_u32().ok()?;
-            Some((0..count).map(|_| take_bytes(&mut rest)).collect::<Option<_>>()?)
+            Some((0..count).map(|_| take_bytes(&mut rest).map(&key)).collect::<Option<_>>()?)
         } else {
             None
         };
@@ -108,10 +136,10 @@ impl Lock {
             ttl_ms,
             for_update_ts,
             min_commit_ts,
-            short_value,
+            short_value: None,
             secondaries,
         };
-        (flags & !(SHORT_VALUE | ASYNC) == 0 && rest.is_empty()).then_some(lock)
+        (flags & !(SHORT_VALUE | ASYNC) == 0 && rest.is_empty()).then_some((lock, short_value))
     }
 
     /// Returns what clients see of it.
@@ -131,11 +159,11 @@ impl Lock {
 }
 
 fn put_bytes(out: &mut BytesMut, bytes: &[u8]) {
-    out.put_u32(bytes.len() as u32);
-    out.put_slice(bytes);
+    out.extend_from_slice(&(bytes.len() as u32).to_be_bytes());
+    out.extend_from_slice(bytes);
 }
 
-fn take_bytes(rest: &mut Bytes) -> Option<Bytes> {
+fn take_bytes<'a>(rest: &mut &'a [u8]) -> Option<&'a [u8]> {
     let length = rest.try_get_u32().ok()? as usize;
-    (length <= rest.len()).then(|| rest.split_to(length))
+    rest.split_off(..length)
 }

@@ -7,7 +7,7 @@ use engine::{Cf, View};
 use proto::txn::keys::lookup_key;
 
 /// Maximum number of keys that are prefetched together.
-const WINDOW: usize = 14;
+pub(crate) const WINDOW: usize = 14;
 
 /// Returns the user's keys in their order, and prefetches the records of each few before the first of them.
 pub(crate) fn prefetching<'a, K: AsRef<[u8]>>(

@@ -1,7 +1,9 @@
 //! Records of what transactions did to a key.
 
-use bytes::{Buf, BufMut, Bytes, BytesMut};
+use bytes::{Buf, Bytes, BytesMut};
 use proto::txn::{RecordKind, Timestamp};
+
+use crate::arena::Arena;
 
 /// Bit 0 of the flags: a short value follows.
 const SHORT_VALUE: u8 = 1;
@@ -56,19 +58,30 @@ impl Record {
     /// ```
     #[must_use]
     pub fn encode(&self) -> Bytes {
-        let value = self.short_value.as_deref().unwrap_or_default();
-        let mut out = BytesMut::with_capacity(HEAD_BYTES + value.len());
-        out.put_u8(match self.kind {
+        let short_value = self.short_value.as_deref();
+        let mut out = BytesMut::with_capacity(encoded_len(short_value));
+        self.put(short_value, &mut out);
+        out.freeze()
+    }
+
+    /// Encodes it with a borrowed short value instead of its own.
+    pub(crate) fn encode_in(&self, short_value: Option<&[u8]>, arena: &mut Arena) -> Bytes {
+        arena.add(encoded_len(short_value), |out| self.put(short_value, out))
+    }
+
+    fn put(&self, short_value: Option<&[u8]>, out: &mut BytesMut) {
+        let mut head = [0; HEAD_BYTES];
+        head[0] = match self.kind {
             RecordKind::Put => b'P',
             RecordKind::Delete => b'D',
             RecordKind::Lock => b'L',
             RecordKind::Rollback => b'R',
-        });
-        let short_value = if self.short_value.is_some() { SHORT_VALUE } else { 0 };
-        out.put_u8(short_value | if self.has_rollback { HAS_ROLLBACK } else { 0 });
-        out.put_u64(self.start_ts.0);
-        out.put_slice(value);
-        out.freeze()
+        };
+        head[1] = if short_value.is_some() { SHORT_VALUE } else { 0 };
+        head[1] |= if self.has_rollback { HAS_ROLLBACK } else { 0 };
+        head[2..].copy_from_slice(&self.start_ts.0.to_be_bytes());
+        out.extend_from_slice(&head);
+        out.extend_from_slice(short_value.unwrap_or_default());
     }
 
     /// Decodes a record, as slices of the bytes; `None` if they are not valid.
@@ -97,4 +110,8 @@ impl Record {
         let record = Record { kind, start_ts, short_value: None, has_rollback };
         is_valid.then_some((record, has_short_value.then_some(rest)))
     }
+}
+
+fn encoded_len(short_value: Option<&[u8]>) -> usize {
+    HEAD_BYTES + short_value.map_or(0, <[u8]>::len)
 }

@@ -3,11 +3,13 @@
 //! A replica executes many steps into one batch. A step reads only its own keys, which few of the steps before it have written, if
 //! any. A view with just those writes on top of the engine costs much less than one with the whole batch.
 
+use std::hash::BuildHasher;
 use std::iter::successors;
 
-use crc32c::crc32c;
+use bytes::Bytes;
 use engine::{Batch, Cf};
 use foldhash::HashMap;
+use foldhash::fast::FixedState;
 use proto::txn::keys::lookup_key;
 use proto::txn::{Target, Write};
 
@@ -16,14 +18,20 @@ use crate::versions::key_of;
 /// Maximum number of earlier writes for each key of a step. Copying all those of a hot key for each step would be quadratic.
 const WRITES_PER_KEY: usize = 8;
 
+/// Number of keys from which a step is compared with the greatest key of the batch first.
+const MANY_KEYS: usize = 64;
+
 /// The writes of a growing batch, by the user's key whose lock, record or value they change.
 #[derive(Debug, Default)]
 pub struct WrittenKeys {
     /// The position of the last write, by the hash of the encoded key.
-    last: HashMap<u32, usize>,
+    last: HashMap<u64, usize>,
     /// For each write, the position of the one before it with the same hash.
     previous: Vec<Option<usize>>,
     has_ranges: bool,
+    /// The number of writes that were compared with each other, and the position of the one with the greatest key.
+    compared: usize,
+    greatest: usize,
 }
 
 impl WrittenKeys {
@@ -34,8 +42,11 @@ impl WrittenKeys {
             return Some(Vec::new());
         }
         let Target::Keys(keys) = step.target() else { return None };
+        if keys.len() >= MANY_KEYS && self.are_beyond(batch, &keys) {
+            return Some(Vec::new());
+        }
         self.catch_up(batch);
-        let last = |key| self.last.get(&crc32c(&lookup_key(key))).copied();
+        let last = |key| self.last.get(&hash(&lookup_key(key))).copied();
         let all = keys.iter().flat_map(|key| successors(last(key), |at| self.previous[*at]));
         let limit = WRITES_PER_KEY * keys.len();
         let mut positions: Vec<usize> = all.take(limit + 1).collect();
@@ -47,6 +58,18 @@ impl WrittenKeys {
         Some(positions)
     }
 
+    /// Whether keys come after all that the batch writes, as those of a large transaction's next step do. That needs no hashes.
+    fn are_beyond(&mut self, batch: &Batch, keys: &[&Bytes]) -> bool {
+        let key_at = |at: usize| match &batch.writes()[at] {
+            engine::Write::Put { key, .. } | engine::Write::Delete { key, .. } => &key[..],
+            // It is beyond every encoded key.
+            engine::Write::DeleteRange { .. } => &[u8::MAX],
+        };
+        let new = std::mem::replace(&mut self.compared, batch.len())..batch.len();
+        self.greatest = new.chain([self.greatest]).max_by_key(|at| key_at(*at)).unwrap_or_default();
+        keys.iter().min().is_some_and(|least| *key_at(self.greatest) < *lookup_key(least))
+    }
+
     fn catch_up(&mut self, batch: &Batch) {
         let new = &batch.writes()[self.previous.len()..];
         self.last.reserve(new.len());
@@ -54,7 +77,7 @@ impl WrittenKeys {
             let previous = match write {
                 engine::Write::Put { cf, key, .. } | engine::Write::Delete { cf, key } => {
                     let encoded = if *cf == Cf::Lock { key } else { key_of(key) };
-                    self.last.insert(crc32c(encoded), self.previous.len())
+                    self.last.insert(hash(encoded), self.previous.len())
                 }
                 engine::Write::DeleteRange { .. } => {
                     self.has_ranges = true;
@@ -64,4 +87,8 @@ impl WrittenKeys {
             self.previous.push(previous);
         }
     }
+}
+
+fn hash(encoded: &[u8]) -> u64 {
+    FixedState::default().hash_one(encoded)
 }

@@ -28,6 +28,9 @@ const CHUNK: u8 = 0;
 const SWEEP: u8 = 1;
 const ATOMIC_CHUNK: u8 = 2;
 
+/// The op of a step of a transaction.
+const STEP: u8 = 31;
+
 /// Encodes a chunk.
 ///
 /// ```text
@@ -112,6 +115,11 @@ pub fn decode_chunk(bytes: &Bytes) -> Option<Chunk> {
         Logged::Chunk(chunk) => Some(chunk),
         Logged::Sweep(_) => None,
     }
+}
+
+/// Whether a command of the raft log is a chunk that begins with a step of a transaction.
+pub(crate) fn begins_with_step(logged: &[u8]) -> bool {
+    matches!(logged, [CHUNK | ATOMIC_CHUNK, STEP, ..])
 }
 
 /// Encodes a sweep.
@@ -306,7 +314,7 @@ fn put_change(out: &mut BytesMut, write: &Write) {
             put_condition(out, condition);
         }
         Write::Txn(command) => {
-            head(31, Cf::Default);
+            head(STEP, Cf::Default);
             put_bytes(out, &command.encode());
         }
     }
@@ -386,7 +394,7 @@ fn take_write(op: u8, cf: Cf, rest: &mut Bytes) -> Option<Write> {
         }
         32 => Write::Expect { cf, key: take_bytes(rest)?, condition: take_condition(rest)? },
         33 => Write::Hold(Box::new(take_step(rest)?)),
-        31 => Write::Txn(Box::new(::txn::Command::decode(&take_bytes(rest)?)?)),
+        STEP => Write::Txn(Box::new(::txn::Command::decode(&take_bytes(rest)?)?)),
         _ => return None,
     })
 }

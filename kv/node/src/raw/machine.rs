@@ -17,7 +17,7 @@ use proto::txn::Timestamp;
 use raftstore::{Executed, StateMachine, Timed};
 use types::layout::generation;
 
-use super::codec::{Logged, decode, decode_chunk};
+use super::codec::{Logged, begins_with_step, decode, decode_chunk};
 use super::command::{Chunk, Command};
 use super::error::Error;
 use super::format::{
@@ -33,6 +33,9 @@ use super::span::key_outside;
 use super::sweep::{expiring, is_stale};
 use super::ticket::{NoReceipt, Ticket};
 use super::write::{GROUP_BYTES, Writer};
+
+/// Encoded bytes from which a step of a transaction counts as large.
+const LARGE_STEP_BYTES: usize = 8 << 10;
 
 /// Executes replicated commands of the raw API.
 #[derive(Debug, Default)]
@@ -98,7 +101,7 @@ impl StateMachine for RawMachine {
         let mut responses = Vec::with_capacity(commands.len());
         let mut commands = commands.into_iter();
         let (mut rest, mut batch_bytes) = (Vec::new(), 0);
-        while let Some(timed) = commands.next() {
+        while let Some(mut timed) = commands.next() {
             if timed.begins_entry {
                 // The write limit of an entry does not depend on earlier entries.
                 batch_bytes += std::mem::take(&mut writer.bytes);
@@ -108,11 +111,16 @@ impl StateMachine for RawMachine {
                     break;
                 }
             }
+            if is_large_step(&timed.command) {
+                timed.local = timed.local.or_else(|| decode_chunk(&timed.command).map(Arc::new));
+                let (bytes, chunk) = (timed.command.len(), timed.local.as_deref().into_iter());
+                self.read_ahead.prepare((engine, self.may_expire), bytes, chunk);
+            }
             responses.push(self.execute_timed(&mut writer, region, timed)?);
         }
         (self.may_expire, self.held) = (writer.may_expire, writer.held);
         let horizon = writer.safe_point.0;
-        Ok(Executed { batch: writer.overlay.batch, responses, rest, horizon })
+        Ok(Executed { batch: writer.overlay.into_region_batch(), responses, rest, horizon })
     }
 
     fn read_ahead(
@@ -121,7 +129,7 @@ impl StateMachine for RawMachine {
         bytes: usize,
         commands: impl Iterator<Item = Bytes> + Clone,
     ) {
-        let chunks = commands.filter_map(|mut command| {
+        let chunks = commands.filter(|it| !is_large_step(it)).filter_map(|mut command| {
             Ticket::detach(&mut command);
             decode_chunk(&command)
         });
@@ -182,6 +190,11 @@ impl StateMachine for RawMachine {
         }
         Ok(batch)
     }
+}
+
+/// Whether a command is read ahead only when its turn comes. It has enough keys for that, and is too dear to be decoded twice.
+fn is_large_step(command: &[u8]) -> bool {
+    command.len() >= LARGE_STEP_BYTES && begins_with_step(command)
 }
 
 /// Executes a command of the raft log.

@@ -172,6 +172,15 @@ impl Overlay<'_> {
         Ok(Arc::new(Overlaid { below, index: Arc::new(Index { copies, ..index }) }))
     }
 
+    /// Returns the batch of a region, in the form that costs the engine least.
+    pub(crate) fn into_region_batch(self) -> Batch {
+        // A step of a transaction has taken the view.
+        match self.view.get() {
+            Some(view) => txn::join_unlocks(self.batch, &**view),
+            None => self.batch,
+        }
+    }
+
     fn below(&self) -> engine::Result<&Arc<dyn View>> {
         match self.view.get() {
             Some(view) => Ok(view),

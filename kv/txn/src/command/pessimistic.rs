@@ -40,21 +40,48 @@ pub(super) fn lock(txn: &mut MvccTxn<'_>, request: &PessimisticLock) -> Result<R
         if own.is_none() && may_conflict {
             check_conflict(txn, key, read_ts.max(txn.start_ts), ConflictReason::Pessimistic)?;
         }
-        let needs_value = request.returns_values || request.only_if_exists || request.takes_newest;
-        let value = if needs_value { txn.reader.get(key, read_ts)? } else { None };
+        let value = if needs_values(request) { txn.reader.get(key, read_ts)? } else { None };
         if value.is_some() || !request.only_if_exists {
             lock_key(txn, key, request, read_ts, own);
         }
         values.insert(key, value);
     }
     let values = || request.keys.iter().map(|key| values[key].clone()).collect();
-    Ok(match request {
+    Ok(granted(request, for_update_ts, values))
+}
+
+/// Returns the response to a request that has its locks.
+pub(super) fn granted(
+    request: &PessimisticLock,
+    for_update_ts: Timestamp,
+    values: impl FnOnce() -> Vec<Option<Bytes>>,
+) -> Response {
+    match request {
         PessimisticLock { takes_newest: true, .. } => {
             Response::Locked { for_update_ts, values: values() }
         }
         PessimisticLock { returns_values: true, .. } => Response::Values(values()),
         _ => Response::Done,
-    })
+    }
+}
+
+/// Whether a request reads the values of its keys.
+pub(super) fn needs_values(request: &PessimisticLock) -> bool {
+    request.returns_values || request.only_if_exists || request.takes_newest
+}
+
+/// Returns the lock of a key that had none.
+pub(super) fn new_lock(request: &PessimisticLock, for_update_ts: Timestamp) -> Lock {
+    Lock {
+        kind: LockKind::Pessimistic,
+        primary: request.primary.clone(),
+        start_ts: request.start_ts,
+        ttl_ms: request.ttl_ms,
+        for_update_ts,
+        min_commit_ts: request.start_ts.next(),
+        short_value: None,
+        secondaries: None,
+    }
 }
 
 /// Locks a key, or renews the lock that the transaction has.
@@ -65,16 +92,7 @@ fn lock_key(
     for_update_ts: Timestamp,
     own: Option<Lock>,
 ) {
-    let new = Lock {
-        kind: LockKind::Pessimistic,
-        primary: request.primary.clone(),
-        start_ts: request.start_ts,
-        ttl_ms: request.ttl_ms,
-        for_update_ts,
-        min_commit_ts: request.start_ts.next(),
-        short_value: None,
-        secondaries: None,
-    };
+    let new = new_lock(request, for_update_ts);
     let lock = match own {
         None => new,
         // A late copy of the request: the transaction is further.

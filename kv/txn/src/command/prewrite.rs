@@ -167,7 +167,10 @@ fn check_existence(txn: &MvccTxn<'_>, mutation: &Mutation) -> Result<()> {
 
 /// Returns the earliest possible commit timestamp: after all that the transaction has seen, and after readers
 /// who were promised that they need not wait for it.
-fn earliest_commit<'a>(request: &Prewrite, locks: impl Iterator<Item = &'a Lock>) -> Timestamp {
+pub(super) fn earliest_commit<'a>(
+    request: &Prewrite,
+    locks: impl Iterator<Item = &'a Lock>,
+) -> Timestamp {
     let promised = locks.map(|lock| lock.min_commit_ts).max().unwrap_or_default();
     let seen = request.start_ts.max(request.for_update_ts).next();
     seen.max(promised).max(request.min_commit_ts)
@@ -176,7 +179,7 @@ fn earliest_commit<'a>(request: &Prewrite, locks: impl Iterator<Item = &'a Lock>
 /// Returns the commit timestamp that the region may choose without the scheduler: after every read that has
 /// not seen the locks. `None` if the client has not asked for that, the reads are not known, or the client
 /// wants an earlier one.
-fn choose_commit_ts(
+pub(super) fn choose_commit_ts(
     request: &Prewrite,
     earliest: Timestamp,
     max_read_ts: Option<Timestamp>,
@@ -236,7 +239,7 @@ impl Plan<'_> {
 
 /// Returns the earliest timestamp of an asynchronous commit: the largest one in the locks, from which other
 /// clients compute it too if this one dies. `None` if a lock is not asynchronous.
-fn async_commit_ts(
+pub(super) fn async_commit_ts(
     request: &Prewrite,
     mut locks: impl Iterator<Item = (bool, Timestamp)>,
 ) -> Option<Timestamp> {

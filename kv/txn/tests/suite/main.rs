@@ -1,6 +1,7 @@
 //! Tests of what the course leaves to the reader, and of the whole against a model.
 
 mod async_commit;
+mod bulk;
 mod changes;
 mod encodings;
 mod gaps;
@@ -9,6 +10,7 @@ mod model;
 mod pessimistic;
 mod reduce;
 mod scan;
+mod unlocked;
 mod vacancies;
 mod versions;
 mod written;

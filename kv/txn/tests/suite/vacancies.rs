@@ -68,8 +68,9 @@ fn apply(engine: &Memory, write: impl Into<Write>) -> (Response, usize) {
     (executed.response, view.1.load(Ordering::Relaxed))
 }
 
-fn names(numbers: impl IntoIterator<Item = usize>) -> Vec<String> {
-    numbers.into_iter().map(|number| format!("{number:04}")).collect()
+/// Returns keys in reverse, since [ascending ones](crate::bulk) mostly take another way.
+fn names(numbers: impl IntoIterator<Item = usize, IntoIter: DoubleEndedIterator>) -> Vec<String> {
+    numbers.into_iter().rev().map(|number| format!("{number:04}")).collect()
 }
 
 fn one_phase(start_ts: u64, names: &[String]) -> Prewrite {

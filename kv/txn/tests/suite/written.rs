@@ -31,3 +31,20 @@ fn a_removed_range_needs_the_whole_batch() {
     batch.delete_range(Cf::Write, Range::all());
     assert_eq!(WrittenKeys::default().affecting(&batch, &rollback(10, &["a"])), None);
 }
+
+#[test]
+fn a_large_step_finds_an_earlier_write_of_its_first_key() {
+    let (store, mut batch, mut written) = (Store::new(), Batch::new(), WrittenKeys::default());
+    let names = Vec::from_iter((100..200).map(|it| it.to_string()));
+    let step = rollback(12, &Vec::from_iter(names.iter().rev().map(String::as_str)));
+    batch.append(store.execute(prewrite(10, vec![put("099", "1")])).batch);
+    assert_eq!(written.affecting(&batch, &step), Some(vec![]));
+    batch.append(store.execute(prewrite(10, vec![put("100", "1")])).batch);
+    assert_eq!(written.affecting(&batch, &step), Some(vec![1]));
+    batch.append(store.execute(prewrite(10, vec![put("098", "1")])).batch);
+    assert_eq!(written.affecting(&batch, &step), Some(vec![1]));
+
+    let mut batch = Batch::new();
+    batch.delete_range(Cf::Write, Range::all());
+    assert_eq!(WrittenKeys::default().affecting(&batch, &step), None);
+}
