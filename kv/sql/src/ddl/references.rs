@@ -191,7 +191,14 @@ pub(super) fn check_rows(editor: &Editor<'_>, link: &Link) -> Result<()> {
             }
         }
         keys.dedup();
-        if txn.get_many(&keys)?.contains(&None) { Err(orphan(link)) } else { Ok(()) }
+        while !keys.is_empty() {
+            let parents = txn.get_first(&keys)?;
+            if parents.contains(&None) {
+                return Err(orphan(link));
+            }
+            keys.drain(..parents.len());
+        }
+        Ok(())
     })
 }
 

@@ -62,7 +62,7 @@ impl Executor<'_> {
         Ok(())
     }
 
-    /// Lists the children of some rows under a foreign key, as far as they fit, and returns them.
+    /// Lists the children of some rows under a foreign key, as far as they fit, and returns the first of them.
     fn fetch_children(&mut self, link: &Link, rows: &[Row]) -> Result<Vec<Row>> {
         let child = &link.child;
         let Some((known, index)) = self.children.as_ref().zip(child.key_with(&link.columns)) else {
@@ -91,16 +91,15 @@ impl Executor<'_> {
                 count += 1;
             }
         }
-        let keys: Vec<Bytes> = lists.values().flatten().flatten().cloned().collect();
+        let mut keys: Vec<Bytes> = lists.values().flatten().flatten().cloned().collect();
         self.children.iter_mut().for_each(|it| it.extend(std::mem::take(&mut lists)));
-        self.rows_at(child, keys)
+        self.take_rows(child, &mut keys)
     }
 
-    /// Returns the rows at some keys, which are kept at hand.
-    pub(super) fn rows_at(&mut self, table: &Table, keys: Vec<Bytes>) -> Result<Vec<Row>> {
-        let txn = self.txn()?;
-        txn.prefetch_more(keys.clone())?;
-        let stored = keys.iter().cloned().zip(txn.get_many(&keys)?);
+    /// Takes the first of some keys, or all unless their rows are long. Returns those rows, which are kept at hand.
+    pub(super) fn take_rows(&mut self, table: &Table, keys: &mut Vec<Bytes>) -> Result<Vec<Row>> {
+        let values = self.txn()?.prefetch_more(keys)?;
+        let stored = keys.drain(..values.len()).zip(values);
         stored.filter_map(|(key, value)| Some(Row::decode(table, (key, value?)))).collect()
     }
 }

@@ -216,15 +216,16 @@ impl Executor<'_> {
         keys.sort_unstable();
         keys.dedup();
         let (mut rest, mut count) = (&keys[..], FETCH_FIRST);
-        while let Some(keys) = rest.split_off(..count.min(rest.len())).filter(|it| !it.is_empty()) {
-            let values = self.txn()?.get_many(keys)?;
+        while !rest.is_empty() {
+            let values = self.txn()?.get_first(&rest[..count.min(rest.len())])?;
+            let keys = rest.split_off(..values.len()).unwrap_or_default();
             let sizes =
                 keys.iter().chain(values.iter().flatten()).map(|it| size_of::<Bytes>() + it.len());
             if is_full(&mut fetched.memory, sizes.sum()) {
                 return Ok(false);
             }
             fetched.values.extend(keys.iter().cloned().zip(values));
-            count *= 2;
+            count = count.saturating_mul(2);
         }
         Ok(true)
     }

@@ -244,8 +244,13 @@ impl<'a> Executor<'a> {
                 .next_page(txn)
                 .map(|page| page.map(|it| it.into_iter().map(row_key).collect())),
         };
-        while let Some(keys) = next_keys(self.txn()?)? {
-            let rows = self.rows_at(child, keys)?;
+        let mut keys = Vec::new();
+        loop {
+            if keys.is_empty() {
+                let Some(next) = next_keys(self.txn()?)? else { break };
+                keys = next;
+            }
+            let rows = self.take_rows(child, &mut keys)?;
             for (at, Row { key, .. }) in rows.iter().enumerate() {
                 // The cascade from an earlier row may have changed it.
                 let Some(row) = self.row_at(child, key.clone())?.filter(is_child) else { continue };

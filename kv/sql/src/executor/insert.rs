@@ -234,8 +234,8 @@ impl Executor<'_> {
         let claims = rows.iter().flat_map(|it| it.claims(table, None));
         let entries: Vec<Bytes> = claims.filter_map(|(key, index)| index.and(Some(key))).collect();
         let (txn, row_key) = (self.txn()?, |handle: Bytes| key::row_key(table.id, &handle).into());
-        let keys = txn.get_many(&entries)?.into_iter().flatten().map(row_key).collect();
-        txn.prefetch_more(keys)
+        let keys = Vec::from_iter(txn.get_many(&entries)?.into_iter().flatten().map(row_key));
+        txn.prefetch_more(&keys).map(drop)
     }
 
     /// Fills in the `AUTO_INCREMENT` column of the rows that are marked in `generated`.

@@ -129,7 +129,7 @@ impl Executor<'_> {
                 // After a cascade, each row is read again.
                 if self.has_cascaded && !std::mem::replace(&mut is_fetched, true) {
                     let keys = batch[position..].iter().map(|(_, [row])| row.key.clone());
-                    self.txn()?.prefetch_more(keys.collect())?;
+                    self.txn()?.prefetch_more(&Vec::from_iter(keys))?;
                 }
                 self.step()?;
                 let table = &targets[at].table;

@@ -19,6 +19,7 @@
 mod cached;
 mod group;
 mod locks;
+mod prefetch;
 mod presumed;
 mod settled;
 
@@ -30,7 +31,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use client::Timestamp;
-use foldhash::{HashMap, HashMapExt, HashSet};
+use foldhash::HashSet;
 use futures_util::future::try_join_all;
 use proto::txn::ReadPoint;
 
@@ -48,6 +49,7 @@ use crate::codec::range::KeyRange;
 use crate::error::{Cause, Error, Result, bail, error};
 
 pub(super) use group::Group;
+use prefetch::Prefetched;
 pub(super) use presumed::Doubt;
 use settled::Settled;
 
@@ -149,7 +151,7 @@ pub(crate) struct Txn {
     surplus_lock_bytes: usize,
     settled: Settled,
     /// Values that the running statement has fetched in advance.
-    prefetched: HashMap<Bytes, Option<Bytes>>,
+    prefetched: Prefetched,
     /// Keys that it has not read, and that its commit must find absent.
     presumed: HashSet<Bytes>,
     /// The values for `AUTO_INCREMENT` that it has taken last.
@@ -215,7 +217,7 @@ impl Txn {
             further_locks: buffer(),
             surplus_lock_bytes: 0,
             settled: Settled::default(),
-            prefetched: HashMap::new(),
+            prefetched: Prefetched::default(),
             presumed: HashSet::default(),
             generated: None,
             tables: BTreeMap::new(),
@@ -282,7 +284,7 @@ impl Txn {
             self.wanted = Some(self.options.buffer(&self.store));
             let result = body(self);
             let (wanted, catalog) = (self.wanted.take(), self.assumed_catalog.take());
-            (self.prefetched, self.is_fresh) = (HashMap::new(), false);
+            (self.prefetched, self.is_fresh) = (Prefetched::default(), false);
             let (is_outrun, has_missed) = (take(&mut self.is_outrun), take(&mut self.has_missed));
             let is_whole = result.is_ok();
             let stands = || {
@@ -435,33 +437,6 @@ impl Txn {
                 false => txn.fetch(keys),
             }
         })
-    }
-
-    /// Reads at once the keys that a writing statement is about to claim one by one, and others that it only reads.
-    pub(crate) fn prefetch(&mut self, claims: Vec<Bytes>, others: Vec<Bytes>) -> Result<()> {
-        self.prefetched.clear();
-        if !others.is_empty() {
-            claims.iter().try_for_each(|key| self.claim(key))?;
-            return self.prefetch_more([claims, others].concat());
-        }
-        let values = self.get_to_lock(&claims, false)?;
-        self.prefetched = claims.into_iter().zip(values).collect();
-        Ok(())
-    }
-
-    /// Reads further keys in advance, without locking them.
-    pub(crate) fn prefetch_more(&mut self, keys: Vec<Bytes>) -> Result<()> {
-        if self.prefetched.len() > LOCKS_MAX {
-            self.prefetched.clear();
-        }
-        let values = self.get_many(&keys)?;
-        for (key, value) in keys.into_iter().zip(values) {
-            // An own write may yet be undone.
-            if self.buffer.get(&key)?.is_none() {
-                self.prefetched.insert(key, value);
-            }
-        }
-        Ok(())
     }
 
     /// Locks and writes a key; `None` deletes it.

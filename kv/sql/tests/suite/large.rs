@@ -535,3 +535,44 @@ fn long_rows_are_read_a_few_at_a_time() {
         assert_eq!(*most.lock(), 16, "by {column}");
     }
 }
+
+/// Each statement has a server of its own, which knows nothing of the rows yet.
+#[test]
+fn joins_and_writes_read_long_rows_a_few_at_a_time() {
+    let (stores, [mut other, _]) = sessions();
+    let schema = "CREATE TABLE w (id INT PRIMARY KEY, u INT UNIQUE, n INT, b LONGBLOB, FOREIGN KEY (n) REFERENCES n (n) ON DELETE CASCADE); \
+        CREATE TABLE c (w INT, FOREIGN KEY (w) REFERENCES w (id)); CREATE TABLE d (w INT); INSERT INTO d SELECT id FROM t WHERE id < 60";
+    execute(&mut other, schema).unwrap();
+    execute(
+        &mut connect(&stores.server(Options::default(), |_| true)),
+        "INSERT INTO w SELECT w, w, 1, REPEAT('x', 500000) FROM d",
+    )
+    .unwrap();
+    for (script, expected) in [
+        ("SELECT SUM(LENGTH(b)) FROM d STRAIGHT_JOIN w ON id = w", "30000000"),
+        ("INSERT INTO c SELECT w FROM d; DELETE FROM c; SELECT ROW_COUNT()", "60"),
+        ("INSERT IGNORE INTO w (id) SELECT id FROM t WHERE id < 61; SELECT ROW_COUNT()", "1"),
+        (
+            "INSERT INTO w (id, u) SELECT -1 - w, w FROM d ON DUPLICATE KEY UPDATE n = 1; SELECT COUNT(*) FROM w",
+            "61",
+        ),
+        (
+            "ALTER TABLE d ADD FOREIGN KEY (w) REFERENCES w (id); DELETE FROM d; SELECT ROW_COUNT()",
+            "60",
+        ),
+        ("DELETE FROM n WHERE n < 2; SELECT COUNT(*) FROM w", "1"),
+    ] {
+        let (most, reader) = (Arc::new(Mutex::new(0)), stores.clone());
+        let shared = most.clone();
+        let mut session = connect(&stores.server(Options::default(), move |event| {
+            if let Event::Send(Request::TxnRead(read @ Read::BatchGet { .. })) = event {
+                let bytes = reader.answer_bytes(read);
+                let mut most = shared.lock();
+                *most = bytes.max(*most);
+            }
+            true
+        }));
+        assert_eq!(run(&mut session, script), expected, "{script}");
+        assert!((1 << 20..9 << 20).contains(&*most.lock()), "{most:?} bytes for {script}");
+    }
+}

@@ -163,6 +163,11 @@ impl Stores {
         view.keys(engine::Cf::Lock, engine::Range::all(), engine::Direction::Forward).count()
     }
 
+    /// Returns the bytes that a read would return now.
+    pub fn answer_bytes(&self, read: &proto::txn::Read) -> usize {
+        ::txn::read(&*self.engine.view().expect("a view"), read).expect("it is in memory").bytes()
+    }
+
     /// Returns the number of rows and index entries of all tables, including dropped ones.
     pub fn table_keys(&self) -> usize {
         self.keys().len()

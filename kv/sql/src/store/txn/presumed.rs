@@ -40,10 +40,9 @@ impl Txn {
         if !(is_host && self.options.is_optimistic && fits) || self.store.doubt.remains() {
             return self.prefetch(claims, others);
         }
-        claims.iter().try_for_each(|key| self.claim(key))?;
-        self.prefetched.clear();
-        self.prefetch_more(others)?;
-        self.prefetched.extend(claims.iter().map(|key| (key.clone(), None)));
+        self.begin_batch(&claims)?;
+        self.prefetch_more(&others)?;
+        claims.iter().for_each(|key| self.prefetched.insert(key.clone(), None));
         self.presumed.extend(claims);
         Ok(())
     }
