@@ -323,7 +323,7 @@ pub struct PessimisticLock {
     #[serde(rename = "w", default)]
     pub wait_ms: u64,
     /// Whether a newer version than `for_update_ts` is locked and returned, instead of failing. The response is
-    /// [`Response::Locked`](super::Response::Locked).
+    /// [`Response::Locked`](super::Response::Locked). For 16 keys or more, its values are valid only with `returns_values`.
     #[serde(rename = "n", default)]
     pub takes_newest: bool,
 }

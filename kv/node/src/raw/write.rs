@@ -211,8 +211,9 @@ impl Writer<'_> {
                 if let Step::CollectGarbage { safe_point, .. } = command.write {
                     self.safe_point = self.safe_point.max(safe_point);
                 }
-                let executed = txn::execute_on(self.overlay.view_for(&command.write)?, command)?;
-                self.bytes += executed.batch.bytes();
+                let view = self.overlay.view_for(&command.write)?;
+                let (executed, left_out_bytes) = txn::execute_lean(view, command)?;
+                self.bytes += executed.batch.bytes() + left_out_bytes;
                 self.overlay.batch.append(executed.batch);
                 Ok(Response::Txn(Box::new(executed.response)))
             }
