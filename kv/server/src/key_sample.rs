@@ -3,6 +3,7 @@
 //! One command in `stride` is sampled on average. The stride follows the load, so that a busy store samples about a
 //! hundred commands a second, and any other command costs the decrement of a counter.
 
+use std::borrow::Borrow;
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
@@ -34,9 +35,9 @@ struct State {
 
 impl KeySample {
     /// Counts a command against a worker's `skips`, and samples it if they are used up.
-    pub(crate) fn offer(&self, skips: &AtomicU64, command: impl FnOnce() -> Command) {
+    pub(crate) fn offer<C: Borrow<Command>>(&self, skips: &AtomicU64, command: impl FnOnce() -> C) {
         match skips.load(Ordering::Relaxed) {
-            0 => skips.store(self.record(command().first_engine_key()), Ordering::Relaxed),
+            0 => skips.store(self.record(command().borrow().first_engine_key()), Ordering::Relaxed),
             left => skips.store(left - 1, Ordering::Relaxed),
         }
     }

@@ -323,7 +323,8 @@ pub struct PessimisticLock {
     #[serde(rename = "w", default)]
     pub wait_ms: u64,
     /// Whether a newer version than `for_update_ts` is locked and returned, instead of failing. The response is
-    /// [`Response::Locked`](super::Response::Locked). For 16 keys or more, its values are valid only with `returns_values`.
+    /// [`Response::Locked`](super::Response::Locked). Without `returns_values`, a store may leave out its values if one of them
+    /// is longer than 64 KiB divided by the number of keys.
     #[serde(rename = "n", default)]
     pub takes_newest: bool,
 }

@@ -88,7 +88,7 @@ fn a_commit_removes_its_locks_as_a_range_and_spares_those_of_others() {
 
 /// Earlier releases read and count the values, and end the entry after 16 MiB.
 #[test]
-fn many_locks_return_no_unwanted_values_but_count_them() {
+fn locks_return_no_long_values_unasked_but_count_them() {
     let engines: [Box<dyn Engine>; 2] = [Box::new(bitcask(&MemFs::new())), Box::new(Memory::new())];
     for engine in engines {
         for phase in phases(keys(0..40), 500_000, Timestamp(10)) {
@@ -107,6 +107,18 @@ fn many_locks_return_no_unwanted_values_but_count_them() {
         assert_eq!(lock(34, true), [17_000_000]);
         assert_eq!(lock(33, false), [0, 0]);
         assert_eq!(lock(33, true), [16_500_000; 2]);
-        assert_eq!(lock(1, false), [500_000; 2]);
+        assert_eq!(lock(1, false), [0, 0], "as the part of a request in one region");
     }
+}
+
+#[test]
+fn locks_return_short_values_unasked() {
+    let (engine, start_ts) = (bitcask(&MemFs::new()), Timestamp(20));
+    execute(&engine, phases(keys(0..64), 1024, Timestamp(10)).into());
+    let (keys, value) = (keys(0..64), Some(Bytes::from(vec![7; 1024])));
+    let (primary, for_update_ts) = (keys[0].clone(), start_ts);
+    let plain = PessimisticLock { keys, primary, start_ts, for_update_ts, ..Default::default() };
+    let request = PessimisticLock { takes_newest: true, ..plain };
+    let locked = txn::Response::Locked { for_update_ts, values: vec![value; 64] };
+    assert_eq!(execute(&engine, vec![request.into()]).1, [locked]);
 }

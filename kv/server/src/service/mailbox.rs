@@ -16,8 +16,8 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use node::{
-    KeptRead, KeptViews, Op, Outcome, Read, ReadDone, ReadTask, RegionView, Request, RequestError,
-    Response, Time,
+    Command, KeptRead, KeptViews, Op, Outcome, Read, ReadDone, ReadTask, RegionView, Request,
+    RequestError, Response, Time,
 };
 use parking_lot::{Mutex, MutexGuard};
 use proto::admin;
@@ -87,7 +87,7 @@ impl Mailbox {
         self.count_read();
         direct.run_nowait(read, now).inspect(|_| {
             self.service.memory.touch_read(read);
-            self.service.metrics.keys.offer(&self.skips, || read.clone().into());
+            self.service.metrics.keys.offer(&self.skips, || Command::from(read.clone()));
         })
     }
 
@@ -165,7 +165,7 @@ impl Mailbox {
         if let Op::Commands(chunk) = &op {
             self.service.memory.touch(chunk);
             for command in chunk.commands.iter() {
-                self.service.metrics.keys.offer(&self.skips, || command.clone());
+                self.service.metrics.keys.offer(&self.skips, || command);
             }
         }
         // Only clients of the native protocol follow redirects.

@@ -106,6 +106,7 @@ fn convert(
         for_update_ts: Timestamp(request.for_update_ts),
         returns_values: request.return_values
             || request.check_existence
+            || takes_newest
             || must_be_new.contains(&true),
         only_if_exists: request.lock_only_if_exists,
         // -1: not at all.
