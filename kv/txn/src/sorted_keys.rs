@@ -3,6 +3,7 @@
 //! The keys of a large step are mostly stored neighbours, or lie together where nothing is stored. One walk then meets all that
 //! they have. Where they are scattered, a walk would pass the keys of others, and each key gets a lookup of its own.
 
+use std::cell::Cell;
 use std::ops::Range;
 
 use bytes::{BufMut, Bytes};
@@ -15,9 +16,6 @@ use crate::prefetch::WINDOW;
 
 /// Number of unwanted pairs in a row after which a walk ends. A lookup costs about as much.
 const PASSED_MAX: usize = 8;
-
-/// Maximum number of older versions of a key that a walk skips unread.
-const OLDER_MAX: usize = 32;
 
 /// Number of keys that a walk must cover to be worth its seek.
 const WALKED_MIN: usize = 4;
@@ -114,12 +112,6 @@ impl Sought {
     fn cf(self) -> Cf {
         if self == Sought::Lock { Cf::Lock } else { Cf::Write }
     }
-
-    /// Returns how a walk goes on after a pair that was sought. Older versions lie elsewhere on the disk, so they are not read.
-    fn after(self, stored: &[u8]) -> Next {
-        let len = stored.len().saturating_sub(TIMESTAMP_BYTES);
-        if self == Sought::Newest { Next::PrefixUpTo { len, keys: OLDER_MAX } } else { Next::Pair }
-    }
 }
 
 impl Search<'_> {
@@ -140,29 +132,37 @@ impl Search<'_> {
     /// Walks from the next key on, as far as that is cheap. On the disk it could step over any number of tombstones, and fail on
     /// damaged data that nobody needs, so it reads only what is in memory.
     fn walk(&mut self) -> Option<()> {
-        let Search { keys, view, sought, ref mut next, ref mut found } = *self;
-        let (bytes, len, mut passed, mut goes_on) = (&keys.bytes[..], keys.len(), 0, true);
+        let Search { keys, view, sought, next, ref mut found } = *self;
+        let (bytes, len) = (&keys.bytes[..], keys.len());
         let [start, end] =
-            [keys.start(*next, sought), keys.end(len - 1)].map(|it| keys.bytes.slice(it));
+            [keys.start(next, sought), keys.end(len - 1)].map(|it| keys.bytes.slice(it));
         let mut walk = Walk::new(sought.cf(), engine::Range::new(start, end), Direction::Forward);
         walk.may_block = false;
         walk.needs_prefixes_only = matches!(sought, Sought::Record | Sought::NewestHead);
-        let mut visit = |stored: &[u8], value: &[u8]| {
-            while *next < len && *stored >= bytes[keys.start(*next, sought)] {
-                let (at, is_sought) = (*next, *stored < bytes[keys.end(*next)]);
-                (*next, passed) = (at + 1, 0);
-                if is_sought {
-                    goes_on = found(at, stored, value);
-                    return if goes_on { sought.after(stored) } else { Next::Stop };
+        let (next, passed, is_sought) = (Cell::new(next), Cell::new(0), Cell::new(false));
+        // The values of other keys may lie anywhere, so they are not read.
+        let needs_visit = |stored: &[u8]| {
+            while next.get() < len && *stored >= bytes[keys.start(next.get(), sought)] {
+                passed.set(0);
+                is_sought.set(*stored < bytes[keys.end(next.get())]);
+                if is_sought.get() {
+                    return true;
                 }
+                next.update(|at| at + 1);
             }
-            passed += 1;
-            if passed <= PASSED_MAX { Next::Pair } else { Next::Stop }
+            passed.replace(passed.get() + 1) >= PASSED_MAX
         };
-        let mut visitor = Visitor::new(&mut visit);
-        if matches!(view.walk(walk, &mut visitor), Ok(true)) && !visitor.has_stopped() {
-            *next = len;
-        }
+        let mut goes_on = true;
+        let mut visit = |stored: &[u8], value: &[u8]| {
+            if !is_sought.take() {
+                return Next::Stop;
+            }
+            goes_on = found(next.replace(next.get() + 1), stored, value);
+            if goes_on { Next::Pair } else { Next::Stop }
+        };
+        let mut visitor = Visitor::new(&mut visit).filtered(&needs_visit);
+        let is_whole = matches!(view.walk(walk, &mut visitor), Ok(true)) && !visitor.has_stopped();
+        self.next = if is_whole { len } else { next.get() };
         goes_on.then_some(())
     }
 

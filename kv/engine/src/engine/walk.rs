@@ -52,9 +52,12 @@ pub enum Next {
 
 type Visit<'a> = &'a mut dyn FnMut(&[u8], &[u8]) -> Next;
 
+type Filter<'a> = &'a dyn Fn(&[u8]) -> bool;
+
 /// A function that takes keys and values, with the prefix that it is skipping.
 pub struct Visitor<'a> {
     visit: Visit<'a>,
+    filter: Option<Filter<'a>>,
     /// Empty if no key is skipped.
     skipped: Vec<u8>,
     /// The number of further keys that may be skipped.
@@ -65,7 +68,14 @@ pub struct Visitor<'a> {
 impl<'a> Visitor<'a> {
     /// Wraps a function.
     pub fn new(visit: Visit<'a>) -> Visitor<'a> {
-        Visitor { visit, skipped: Vec::new(), skips_left: Cell::new(0), has_stopped: false }
+        let (skipped, skips_left) = Default::default();
+        Visitor { visit, filter: None, skipped, skips_left, has_stopped: false }
+    }
+
+    /// Lets it skip the keys for which `filter` returns `false`. Their values need not be read.
+    #[must_use]
+    pub fn filtered(self, filter: Filter<'a>) -> Visitor<'a> {
+        Visitor { filter: Some(filter), ..self }
     }
 
     /// Whether the pair of a key is not wanted.
@@ -74,7 +84,7 @@ impl<'a> Visitor<'a> {
         let left = self.skips_left.get();
         let skips = left > 0 && !self.skipped.is_empty() && key.starts_with(&self.skipped);
         self.skips_left.set(left - usize::from(skips));
-        skips
+        skips || self.filter.is_some_and(|filter| !filter(key))
     }
 
     /// Passes a pair on. Returns whether the walk continues.

@@ -19,7 +19,8 @@ struct Watched {
     view: Arc<dyn View>,
     cached: usize,
     searches: AtomicUsize,
-    walked_pairs: AtomicUsize,
+    walked_keys: AtomicUsize,
+    walked_values: AtomicUsize,
     /// Only the general way iterates.
     has_iterated: AtomicBool,
 }
@@ -62,10 +63,11 @@ impl View for Watched {
         assert!(!walk.may_block);
         let (mut left, mut is_whole) = (self.cached, true);
         let mut pass = |key: &[u8], value: &[u8]| {
+            self.walked_keys.fetch_add(1, Relaxed);
             if visitor.skips(key) {
                 return Next::Pair;
             }
-            self.walked_pairs.fetch_add(1, Relaxed);
+            self.walked_values.fetch_add(1, Relaxed);
             (is_whole, left) = (left > 0, left.saturating_sub(1));
             if is_whole && visitor.visit(key, value) { Next::Pair } else { Next::Stop }
         };
@@ -78,7 +80,8 @@ impl View for Watched {
 #[derive(Debug, PartialEq, Eq)]
 struct Reads {
     searches: usize,
-    walked_pairs: usize,
+    walked_keys: usize,
+    walked_values: usize,
 }
 
 /// Applies a step, and checks that all ways agree. Returns its response, and its reads unless it took the general way.
@@ -86,13 +89,15 @@ fn apply(store: &Store, write: impl Into<Write>) -> (Response, Option<Reads>) {
     let command = Command { write: write.into(), max_read_ts: store.max_read_ts };
     let expected = execute(&*store.view(), &command).unwrap();
     let [.., reads] = [0, 3, 20, usize::MAX].map(|cached| {
-        let (view, (searches, walked_pairs, has_iterated)) = (store.view(), Default::default());
-        let view = Arc::new(Watched { view, cached, searches, walked_pairs, has_iterated });
+        let (view, (searches, walked_keys, walked_values, has_iterated)) =
+            (store.view(), Default::default());
+        let view =
+            Arc::new(Watched { view, cached, searches, walked_keys, walked_values, has_iterated });
         let executed = execute_on(Arc::clone(&view) as _, &command).unwrap();
         assert_eq!(executed, expected, "{cached} cached, {command:?}");
-        let [searches, walked_pairs] =
-            [&view.searches, &view.walked_pairs].map(|it| it.load(Relaxed));
-        (!view.has_iterated.load(Relaxed)).then_some(Reads { searches, walked_pairs })
+        let [searches, walked_keys, walked_values] =
+            [&view.searches, &view.walked_keys, &view.walked_values].map(|it| it.load(Relaxed));
+        (!view.has_iterated.load(Relaxed)).then_some(Reads { searches, walked_keys, walked_values })
     });
     store.apply(expected.batch);
     (expected.response, reads)
@@ -114,10 +119,14 @@ fn puts(start_ts: u64, names: &[String], mode: CommitMode) -> Prewrite {
 #[test]
 fn neighbours_take_one_walk_in_each_family() {
     let (store, names) = (Store::new(), names(0..1000));
-    let reads = |walked_pairs| Some(Reads { searches: 2, walked_pairs });
-    assert_eq!(apply(&store, puts(10, &names, CommitMode::OnePhase)).1, reads(0));
-    assert_eq!(apply(&store, puts(20, &names, CommitMode::TwoPhase)).1, reads(999));
-    assert_eq!(apply(&store, commit(20, 30, &borrowed(&names))), (Response::Done, reads(1999)));
+    let reads =
+        |walked_keys, walked_values| Some(Reads { searches: 2, walked_keys, walked_values });
+    assert_eq!(apply(&store, puts(10, &names, CommitMode::OnePhase)).1, reads(0, 0));
+    assert_eq!(apply(&store, puts(20, &names, CommitMode::TwoPhase)).1, reads(999, 0));
+    assert_eq!(
+        apply(&store, commit(20, 30, &borrowed(&names))),
+        (Response::Done, reads(1999, 1000))
+    );
     assert_eq!(store.get(&names[999], 30).as_deref(), Some("value"));
 }
 
@@ -126,7 +135,7 @@ fn scattered_keys_do_not_walk_over_the_others() {
     let (store, scattered) = (Store::new(), names((0..20_000).step_by(20)));
     store.apply(store.execute(puts(10, &names(0..20_000), CommitMode::OnePhase)).batch);
     let reads = apply(&store, puts(20, &scattered, CommitMode::TwoPhase)).1.unwrap();
-    assert!(reads.searches <= 1020 && reads.walked_pairs <= 200, "{reads:?}");
+    assert!(reads.searches <= 1020 && reads.walked_keys <= 200, "{reads:?}");
 }
 
 #[test]
@@ -138,6 +147,15 @@ fn neighbours_are_walked_again_after_scattered_keys() {
 }
 
 #[test]
+fn the_locks_of_others_are_passed_unread() {
+    let (store, own) = (Store::new(), names((0..400).step_by(4)));
+    let others = names((0..400).filter(|it| it % 4 != 0));
+    apply(&store, puts(10, &others, CommitMode::TwoPhase));
+    assert_eq!(apply(&store, puts(20, &own, CommitMode::TwoPhase)).1.unwrap().walked_values, 0);
+    assert_eq!(apply(&store, commit(20, 30, &borrowed(&own))).1.unwrap().walked_values, 100);
+}
+
+#[test]
 fn locks_read_only_the_newest_versions() {
     let (store, names) = (Store::new(), names(0..100));
     [2, 4, 6]
@@ -145,7 +163,10 @@ fn locks_read_only_the_newest_versions() {
         .for_each(|at| drop(apply(&store, puts(at, &names, CommitMode::OnePhase))));
     let request = PessimisticLock { takes_newest: true, ..lock(20, 22, &borrowed(&names)) };
     let locked = Response::Locked { for_update_ts: ts(22), values: vec![Some(b("value")); 100] };
-    assert_eq!(apply(&store, request), (locked, Some(Reads { searches: 2, walked_pairs: 100 })));
+    assert_eq!(
+        apply(&store, request),
+        (locked, Some(Reads { searches: 2, walked_keys: 300, walked_values: 100 }))
+    );
 }
 
 #[test]
