@@ -102,6 +102,8 @@ pub struct Transaction {
     allows_memory_locks: bool,
     /// Whether it has used [`Transaction::lock_many`].
     has_unremembered_locks: bool,
+    /// Whether a key may have changed between the start and its lock.
+    has_newer_locks: bool,
     /// See [`Transaction::order_by_start`].
     is_ordered_by_start: bool,
     /// See [`Transaction::extend_lease_only_if`].

@@ -107,6 +107,7 @@ impl Transactions {
             lock_wait: WAIT_MAX,
             allows_memory_locks: false,
             has_unremembered_locks: false,
+            has_newer_locks: false,
             is_ordered_by_start: false,
             lease_condition: None,
             span: None,

@@ -14,6 +14,7 @@
 //! ```
 
 use std::collections::BTreeSet;
+use std::mem::take;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -170,7 +171,8 @@ impl Transaction {
         let mut takes_newest = on_newer == OnNewer::Take;
         self.check_failure()?;
         let (txns, start_ts) = (self.snapshot.txns().clone(), self.start_ts());
-        let mut tries_start = !takes_newest && !self.has_met_newer;
+        // One that takes the newest version loses nothing by that, and learns whether the keys have changed since the start.
+        let mut tries_start = takes_newest || !self.has_met_newer;
         let yielded_at = keys.iter().filter_map(|key| self.yielded.get(key)).max().copied();
         let mut waits = Waits::new(&txns, start_ts, self.lock_wait, is_hasty);
         let (since, values) = loop {
@@ -202,7 +204,7 @@ impl Transaction {
                 Response::Failed(mut errors) => {
                     self.is_contended = true;
                     self.has_met_newer |= errors.iter().any(is_newer_version);
-                    if std::mem::take(&mut tries_start) && were_all_read(&errors, read_ts) {
+                    if !takes_newest && take(&mut tries_start) && were_all_read(&errors, read_ts) {
                         continue;
                     }
                     if !std::mem::replace(&mut takes_newest, true) && on_newer == OnNewer::Retry {
@@ -218,6 +220,7 @@ impl Transaction {
             }
         };
         waits.keys.clear();
+        self.has_newer_locks |= since > start_ts;
         self.for_update_ts = self.for_update_ts.max(since).max(read_ts.unwrap_or_default());
         Ok(Attempt::Granted(Granted { since, values, is_durable: takes_newest }))
     }
@@ -302,7 +305,7 @@ impl<'a> Waits<'a> {
 
 impl Drop for Waits<'_> {
     fn drop(&mut self) {
-        for key in std::mem::take(&mut self.keys) {
+        for key in take(&mut self.keys) {
             let (txns, waiter) = (self.txns.clone(), self.waiter);
             self.txns.cluster.spawn(Box::pin(async move { txns.withdraw_wait(waiter, key).await }));
         }

@@ -105,6 +105,12 @@ impl Transaction {
         self.writes.get(key).is_some_and(|it| it.is_newer)
     }
 
+    /// Whether that holds for any of its locks, remembered or not.
+    #[must_use]
+    pub fn has_locked_any_newer(&self) -> bool {
+        self.has_newer_locks
+    }
+
     /// Limits how long locking and committing wait for the locks of others. The default is ten seconds.
     pub fn limit_lock_wait(&mut self, limit: Duration) {
         self.lock_wait = limit;

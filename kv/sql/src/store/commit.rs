@@ -152,6 +152,9 @@ impl Commit {
     fn run_large(self, store: &Store, lease: Option<Lease>) -> Result<()> {
         let Commit { mut inner, writes, locks, presumed, entry_locks, interrupt, .. } = self;
         let start_ts = inner.start_ts();
+        // It does not remember which of its rows are newer.
+        let locks_entries = entry_locks == EntryLocks::All
+            || entry_locks == EntryLocks::OfNewerRows && inner.has_locked_any_newer();
         let writing = (!writes.is_empty()).then(|| admit(store, &mut inner, || None));
         let (mut commit, mut batches) = (inner.into_large_commit(), Batches::new(writes, locks));
         commit.pipeline(BATCHES_AHEAD);
@@ -160,8 +163,7 @@ impl Commit {
                 for new in batch.iter_mut().filter(|it| presumed.contains(&it.key)) {
                     new.assertion = Some(Assertion::NotExists);
                 }
-                // It does not remember which of its rows are newer.
-                if entry_locks != EntryLocks::None {
+                if locks_entries {
                     let keys = batch.iter().map(|it| it.key.clone());
                     let entries: Vec<Bytes> = keys.filter(|it| !key::is_row_key(it)).collect();
                     interrupt.block_on(

@@ -510,6 +510,32 @@ fn undone_writes_release_their_temporary_space() {
 }
 
 #[test]
+fn a_large_commit_locks_its_index_entries_only_if_a_row_is_newer_than_its_start() {
+    let (stores, [mut other, _]) = sessions();
+    let locked = Arc::new(Mutex::new(0));
+    let count = locked.clone();
+    let options = Options { txn_bytes_max: 40_000, ..Options::default() };
+    let mut session = connect(&stores.server(options, move |event| {
+        if let Event::Send(Request::TxnWrite(Write::PessimisticLock(it))) = event {
+            *count.lock() += it.keys.len();
+        }
+        true
+    }));
+    for (between, entries) in
+        [("UPDATE n SET n = n + 10", 0), ("UPDATE t SET k = k + 1 WHERE id = 999", 2000)]
+    {
+        execute(&mut session, "BEGIN; SELECT COUNT(*) FROM n").unwrap();
+        execute(&mut other, between).unwrap();
+        execute(&mut session, "UPDATE t SET k = k + 1").unwrap();
+        *locked.lock() = 0;
+        execute(&mut session, "COMMIT").unwrap();
+        assert_eq!(*locked.lock(), entries, "{between}");
+    }
+    let added = "SELECT COUNT(*), SUM(k - id * 7 % 331) FROM t FORCE INDEX (k) WHERE k >= 0";
+    assert_eq!(run(&mut session, added), "1000 | 2001");
+}
+
+#[test]
 fn long_rows_are_read_a_few_at_a_time() {
     let (stores, [mut other, _]) = sessions();
     let script = "CREATE TABLE w (id INT PRIMARY KEY, k INT, b LONGBLOB, KEY (k))";
