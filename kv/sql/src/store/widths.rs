@@ -44,6 +44,13 @@ impl Widths {
         keys.len() <= FIRST_ROWS
     }
 
+    /// Takes note of a table's definition, which may rule out long rows before any is read.
+    pub(super) fn note_table(&self, table: &Table) {
+        if !may_be_wide(table) {
+            self.note_rows(table.id, &[Some(Bytes::new())]);
+        }
+    }
+
     /// Returns how many of some keys to read next. They may be of several tables, any of which may have long rows. The first
     /// `new_keys` are those of new rows, and mostly absent.
     pub(super) fn keys_among(&self, keys: &[Bytes], new_keys: usize) -> usize {

@@ -87,6 +87,7 @@ impl Txn {
         if Widths::are_few(keys) {
             return get(self, keys);
         }
+        self.tables.values().for_each(|table| self.store.widths.note_table(table));
         let (mut values, mut bytes) = (Vec::with_capacity(keys.len()), 0);
         while values.len() < keys.len() && bytes < READ_BYTES {
             let (rest, new_keys) = (&keys[values.len()..], new_keys.saturating_sub(values.len()));
