@@ -6,7 +6,7 @@
 //!
 //! - [`keys`]: where locks, records and values are; [`lock`], [`record`]: their encodings.
 //! - [`mvcc`]: reading and changing them. [`read`](fn@read), [`scan`]: reads that respect locks.
-//! - [`command`]: the writes. [`describe_changes`]: their results, for clients that keep copies of keys.
+//! - [`command`]: the writes, with a shorter way for many keys. [`describe_changes`]: their results, for clients that keep copies of keys.
 //! - [`Gaps`]: a cache of where keys are deleted, which scans skip. It is the only part with lasting state.
 //! - [`WrittenKeys`]: the part of an unwritten batch that a command has to see. [`join_unlocks`] shortens the finished batch.
 //!

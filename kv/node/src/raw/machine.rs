@@ -35,7 +35,7 @@ use super::ticket::{NoReceipt, Ticket};
 use super::write::{GROUP_BYTES, Writer};
 
 /// Encoded bytes from which a step of a transaction counts as large.
-const LARGE_STEP_BYTES: usize = 8 << 10;
+const LARGE_STEP_BYTES: usize = 16 << 10;
 
 /// Executes replicated commands of the raw API.
 #[derive(Debug, Default)]
@@ -192,7 +192,7 @@ impl StateMachine for RawMachine {
     }
 }
 
-/// Whether a command is read ahead only when its turn comes. It has enough keys for that, and is too dear to be decoded twice.
+/// Whether a command is read ahead only when its turn comes. It usually has many keys, and is too dear to be decoded twice.
 fn is_large_step(command: &[u8]) -> bool {
     command.len() >= LARGE_STEP_BYTES && begins_with_step(command)
 }

@@ -87,13 +87,13 @@ struct Reads {
 /// Applies a step, and checks that all ways agree. Returns its response, and its reads unless it took the general way.
 fn apply(store: &Store, write: impl Into<Write>) -> (Response, Option<Reads>) {
     let command = Command { write: write.into(), max_read_ts: store.max_read_ts };
-    let expected = execute(&*store.view(), &command).unwrap();
+    let expected = execute(&*store.view(), &command).expect("it is in memory");
     let [.., reads] = [0, 3, 20, usize::MAX].map(|cached| {
         let (view, (searches, walked_keys, walked_values, has_iterated)) =
             (store.view(), Default::default());
         let view =
             Arc::new(Watched { view, cached, searches, walked_keys, walked_values, has_iterated });
-        let executed = execute_on(Arc::clone(&view) as _, &command).unwrap();
+        let executed = execute_on(Arc::clone(&view) as _, &command).expect("it is in memory");
         assert_eq!(executed, expected, "{cached} cached, {command:?}");
         let [searches, walked_keys, walked_values] =
             [&view.searches, &view.walked_keys, &view.walked_values].map(|it| it.load(Relaxed));

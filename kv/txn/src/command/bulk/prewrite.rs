@@ -20,7 +20,7 @@ struct Free {
     pessimistic: Vec<(usize, Lock)>,
 }
 
-/// Locks keys, or commits them in one phase, if all are [free](free).
+/// Locks keys, or commits them in one phase, if all are [free].
 pub(super) fn prewrite(
     view: &dyn View,
     request: &Prewrite,
