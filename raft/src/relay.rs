@@ -25,11 +25,11 @@ use crate::types::{EntryId, NodeId};
 impl<S: Storage> Raft<S> {
     /// Sends entries to a candidate whose log ends at `last`, if this node's longer log is of no use to itself.
     pub(crate) fn relay_log(&mut self, candidate: NodeId, last: EntryId) {
+        // A node that is still a learner by what it has applied never tries to campaign, and so never forgets its leader.
+        let is_heard = self.state.leader_unheard < self.state.config.election_ticks;
+        let is_led = self.state.leader.is_some_and(|it| is_heard || it == self.state.id());
         let log = &mut self.state.log;
-        if self.state.leader.is_some()
-            || log.is_up_to_date(last)
-            || !log.has_change(log.applied(), log.committed())
-        {
+        if is_led || log.is_up_to_date(last) || !log.has_change(log.applied(), log.committed()) {
             return;
         }
         let shared = log.conflict_hint(last.index.min(log.last().index), last.term);

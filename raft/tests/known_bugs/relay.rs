@@ -63,6 +63,25 @@ fn a_voter_that_cannot_campaign_passes_its_log_on() {
     }
 }
 
+/// It has not applied the change that makes it a voter, so no timeout makes it forget its leader.
+#[test]
+fn a_node_that_takes_itself_for_no_voter_passes_its_log_on_once_its_leader_is_silent() {
+    let mut log = log_of(&[1, 1, 2, 2]);
+    log[0].payload = Payload::Change(Change::simple(Step::AddVoter(NodeId(2))).into());
+    let mut storage = storage_of(&[1], &[], hard_state(2, None, 1));
+    storage.append(&Entries::new(log));
+    let mut member = Member::new(stage_config(2), storage);
+    member.step(1, 2, Body::Heartbeat { commit: Index(1), round: 0 }).expect("a valid message");
+    let mut relays_after = |ticks| {
+        (0..ticks).for_each(|_| member.node.tick());
+        member
+            .step(1, 3, Body::RequestPreVote { last: EntryId::new(1, 2) })
+            .expect("a valid request");
+        work_stuck(&mut member).iter().any(|it| matches!(it.body, Body::EntriesResponse { .. }))
+    };
+    assert_eq!([relays_after(0), relays_after(100)], [false, true]);
+}
+
 #[test]
 fn a_relayed_log_replaces_one_that_diverges() {
     // The voter's first guess at the last shared entry is wrong in the second case.
