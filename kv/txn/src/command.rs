@@ -25,6 +25,8 @@ use crate::keys::range_of;
 use crate::mvcc::MvccTxn;
 use crate::vacancies::Vacancies;
 
+pub(crate) use pessimistic::needs_values;
+
 /// Version of the encoding.
 const VERSION: u8 = 1;
 

@@ -4,6 +4,7 @@ use bytes::Bytes;
 use engine::View;
 use proto::txn::{Mutation, Op, Read, ReadPoint, Timestamp, Write};
 
+use crate::command::needs_values;
 use crate::mvcc::Reader;
 
 /// The reads that a request makes for one of its keys. Running them beforehand brings their data into the caches.
@@ -31,9 +32,7 @@ impl KeyLookup {
     pub fn of_write(write: &Write) -> impl Iterator<Item = KeyLookup> {
         let (mutations, locked, reads_values) = match write {
             Write::Prewrite(it) => (&it.mutations[..], &[][..], false),
-            Write::PessimisticLock(it) => {
-                (&[][..], &it.keys[..], it.returns_values || it.only_if_exists || it.takes_newest)
-            }
+            Write::PessimisticLock(it) => (&[][..], &it.keys[..], needs_values(it)),
             _ => (&[][..], &[][..], false),
         };
         let start_ts = write.start_ts();

@@ -31,7 +31,7 @@ pub(crate) struct SortedKeys {
     starts: Vec<usize>,
 }
 
-/// What is looked up for each key.
+/// Selects the lock or the record that a search looks up for each key.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Sought {
     Lock,

@@ -29,8 +29,9 @@ pub struct WrittenKeys {
     /// For each write, the position of the one before it with the same hash.
     previous: Vec<Option<usize>>,
     has_ranges: bool,
-    /// The number of writes that were compared with each other, and the position of the one with the greatest key.
+    /// The number of writes that have been searched for the greatest key.
     compared: usize,
+    /// The position of the write with that key.
     greatest: usize,
 }
 

@@ -66,7 +66,7 @@ pub(super) fn granted(
 }
 
 /// Whether a request reads the values of its keys.
-pub(super) fn needs_values(request: &PessimisticLock) -> bool {
+pub(crate) fn needs_values(request: &PessimisticLock) -> bool {
     request.returns_values || request.only_if_exists || request.takes_newest
 }
 
