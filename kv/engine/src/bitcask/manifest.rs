@@ -4,6 +4,7 @@
 //! MANIFEST        the segments that count, oldest first; replaced as a whole
 //! 00000001.seg    a segment
 //! 00000001.hint   its keys, for a fast start
+//! DURABLE         the newest batch that was durable when segments were last removed; optional
 //! ```
 //!
 //! `MANIFEST` is lines of text, of which the last is the CRC of those before it:
@@ -16,6 +17,9 @@
 //! ```
 //!
 //! A segment file that the manifest does not name is a leftover of a crash, and is removed.
+//!
+//! `DURABLE` has one line such as `batch 17`, and its CRC. Removed segments held the records that batches up to that one
+//! overwrote. So damage to those batches must not pass for a torn tail: without them, a key could have neither of its values.
 
 use std::fmt::Write as _;
 use std::num::NonZeroU32;
@@ -24,8 +28,8 @@ use std::path::{Path, PathBuf};
 use wal::OpenMode;
 
 use super::segment_head::{Listed, Origin, SEGMENT_HEAD};
-use crate::Result;
 use crate::folder::{Folder, corrupt, with_crc};
+use crate::{Error, Result};
 
 impl Folder {
     pub(super) fn segment(&self, id: NonZeroU32) -> PathBuf {
@@ -40,12 +44,37 @@ impl Folder {
         self.path.join("MANIFEST")
     }
 
+    pub(super) fn durable(&self) -> PathBuf {
+        self.path.join("DURABLE")
+    }
+
+    /// Returns the batch that `DURABLE` names; 0 if there is no such file, and `None` if it is damaged.
+    pub(super) fn read_durable(&self) -> Result<Option<u64>> {
+        match self.read_text(&self.durable()) {
+            Ok(Some(lines)) => {
+                Ok(lines.iter().find_map(|it| it.strip_prefix("batch ")?.parse().ok()))
+            }
+            Ok(None) => Ok(Some(0)),
+            Err(Error::Corrupt { .. }) => Ok(None),
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Replaces `DURABLE`. Does nothing on a full disk, where the removal of segments must go on.
+    pub(super) fn write_durable(&self, seq: u64) -> Result<()> {
+        match self.replace(&self.durable(), &with_crc(format!("batch {seq}\n"))) {
+            Err(Error::DiskFull { .. }) => Ok(()),
+            written => written,
+        }
+    }
+
     /// Returns the live segments, oldest first; empty if the folder is new.
     pub(super) fn read_manifest(&self) -> Result<Vec<Listed>> {
         let path = self.manifest();
         let Some(lines) = self.read_text(&path)? else {
             let is_segment = |name: &PathBuf| name.extension().is_some_and(|e| e == "seg");
-            return match self.list()?.iter().any(is_segment_with_data(self, is_segment)) {
+            let has_data = self.list()?.iter().any(is_segment_with_data(self, is_segment));
+            return match has_data || self.read_durable()? != Some(0) {
                 true => Err(corrupt(&path, 0, "the file is missing")),
                 false => Ok(Vec::new()),
             };

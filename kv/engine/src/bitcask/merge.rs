@@ -650,8 +650,10 @@ impl Shared {
         Ok(())
     }
 
-    /// Removes segments, and lists another one in their place.
+    /// Removes segments, and lists another one in their place. The batches that overwrote their records must be durable.
     fn replace(&self, gone: &[NonZeroU32], by: Option<Listed>) -> Result<()> {
+        let durable = self.log.lock().durable;
+        self.folder.write_durable(durable).map_err(|error| self.poison(error))?;
         {
             let mut listed = self.listed.lock();
             let mut lines: Vec<Listed> = listed.clone();

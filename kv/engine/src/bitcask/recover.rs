@@ -13,6 +13,7 @@
 //! | zeros, and the next log segment begins with `next`        | the end of this segment          |
 //! | a frame or head that says `next` or later was durable     | `Corrupt`: it was acknowledged   |
 //! | a merged segment that left out what `next` overwrote      | `Corrupt`: it was durable then   |
+//! | `DURABLE` names `next` or later                           | `Corrupt`: it was durable then   |
 //! | anything else                                             | never acknowledged as durable: cut |
 //!
 //! A merged segment was synced before the manifest named it: it must be whole.
@@ -125,7 +126,7 @@ struct Log {
 /// 1. Read the manifest, and delete the files that it does not list (`remove_leftovers`).
 /// 2. Open each listed segment for writing. Get its keys from `hint::read`, or from `read` if it
 ///    has no hint. A merged segment must pass `check_merged`.
-/// 3. Pass the log segments to `cut`, with the highest `clean_seq` of any merged segment. It may
+/// 3. Pass the log segments to `cut`, with the result of `relied_on` for the merged segments. It may
 ///    drop some, so read the manifest again.
 /// 4. Build the index from the runs of all remaining segments with `load`.
 ///
@@ -155,8 +156,7 @@ pub(super) fn recover(folder: &Folder, uid: u64) -> Result<Recovered> {
             Origin::Log => logs.push(log),
         }
     }
-    // A merge leaves out what later batches overwrote only once these are durable.
-    let merged = segments.iter().map(|(segment, _)| segment.head.clean_seq).max().unwrap_or(0);
+    let merged = relied_on(folder, segments.iter().map(|(segment, _)| &**segment))?;
     cut(folder, &mut logs, merged)?;
     let listed = folder.read_manifest()?;
     let mut last_seq = segments.iter().map(|(_, scan)| scan.last_seq).max().unwrap_or(0);
@@ -185,6 +185,15 @@ pub(super) fn recover(folder: &Folder, uid: u64) -> Result<Recovered> {
     }
     let open = open.and_then(|id| map.get(id).cloned());
     Ok(Recovered { segments: map, listed, open, index, usage, last_seq })
+}
+
+/// Returns the newest batch on which a merge has relied. It leaves out what later batches overwrote only once those are durable.
+pub(super) fn relied_on<'a>(
+    folder: &Folder,
+    merged: impl Iterator<Item = &'a Segment>,
+) -> Result<u64> {
+    let noted = folder.read_durable()?.unwrap_or(0);
+    Ok(merged.map(|segment| segment.head.clean_seq).fold(noted, u64::max))
 }
 
 /// Deletes the files that the manifest does not list, and syncs the folder.

@@ -9,7 +9,7 @@ use wal::{DirLock, Fs, OpenMode};
 use super::VERSION;
 use super::frame::{FRAME_HEAD, Record};
 use super::hint;
-use super::recover::{Verdict, judge};
+use super::recover::{Verdict, judge, relied_on};
 use super::scan::{End, Scan, Scanner};
 use super::segment::Segment;
 use super::segment_head::{Listed, Origin, SEGMENT_HEAD, SegmentHead};
@@ -52,7 +52,11 @@ impl Survey {
         for listed in survey.list()? {
             survey.read(listed, uid)?;
         }
-        survey.judge_logs();
+        if survey.folder.read_durable()?.is_none() {
+            let reason = "the file is damaged".to_owned();
+            survey.note(survey.folder.durable(), 0, reason, Severity::Hint);
+        }
+        survey.judge_logs()?;
         Ok(survey)
     }
 
@@ -152,12 +156,12 @@ impl Survey {
     }
 
     /// Tells unfinished writes from damage.
-    fn judge_logs(&mut self) {
+    fn judge_logs(&mut self) -> Result<()> {
         let is_log = |s: &&Surveyed| s.segment.head.listed.origin == Origin::Log;
         let logs: Vec<&Surveyed> = self.segments.iter().filter(is_log).collect();
         let scans: Vec<_> = logs.iter().map(|s| (s.segment.head.first_seq, &s.scan)).collect();
-        let merged = self.segments.iter().filter(|s| !is_log(s)).map(|s| s.segment.head.clean_seq);
-        let verdict = judge(&scans, merged.max().unwrap_or(0));
+        let merged = self.segments.iter().filter(|s| !is_log(s)).map(|s| &*s.segment);
+        let verdict = judge(&scans, relied_on(&self.folder, merged)?);
         let mut found = Vec::new();
         for (i, log) in logs.iter().enumerate() {
             let place = (log.segment.path.clone(), log.scan.end);
@@ -194,6 +198,7 @@ impl Survey {
         for (file, offset, reason) in more {
             self.note(file, offset, reason, Severity::Data);
         }
+        Ok(())
     }
 }
 

@@ -424,6 +424,56 @@ fn a_clean_end_vouches_for_the_last_batch() {
     assert!(matches!(error, Error::Corrupt { offset: 64, .. }), "{error}");
 }
 
+/// Overwrites a key of a sealed segment, lets `compact` remove its old value, and returns the files after a crash that has
+/// emptied the sector of the new one.
+fn lose_the_last_batch(other_keys: usize, compact: impl Fn(&Bitcask)) -> MemFs {
+    let fs = MemFs::new();
+    let engine = start(&fs).unwrap();
+    (0..other_keys).for_each(|number| put(&engine, &format!("other {number}"), "value"));
+    // It hides the later batches from the `clean_seq` of a merged segment.
+    let view = (other_keys > 0).then(|| engine.view().unwrap());
+    put(&engine, "key", &"old".repeat(1000));
+    engine.shared.roll(&mut engine.shared.log.lock()).unwrap();
+    put(&engine, "key", "new");
+    compact(&engine);
+    assert!(!fs.exists(Path::new("data/00000001.seg")).unwrap());
+    let crashed = fs.fork().crash(&mut wal::Seeded::new(1));
+    drop(view);
+    let file = crashed.open(Path::new("data/00000002.seg"), wal::OpenMode::Write).unwrap();
+    file.write_all_at(&[0; 512 - SEGMENT_HEAD], SEGMENT_HEAD as u64).unwrap();
+    crashed
+}
+
+#[test]
+fn a_batch_is_no_torn_tail_once_what_it_overwrote_is_gone() {
+    let compact = |engine: &Bitcask| engine.shared.merge_all().unwrap();
+    let cases = [
+        ("a dead segment is dropped", lose_the_last_batch(0, merge_all)),
+        ("a merge has no output", lose_the_last_batch(0, compact)),
+        ("a view is older than the batch", lose_the_last_batch(1, compact)),
+    ];
+    for (case, fs) in cases {
+        let found = start(&fs).map(|engine| get(&engine, "key"));
+        assert!(matches!(found, Err(Error::Corrupt { offset: 64, .. })), "{case}: {found:?}");
+        assert!(!check(Arc::new(fs), "data").unwrap().is_sound(), "{case}");
+    }
+}
+
+#[test]
+fn a_start_does_without_a_damaged_note_of_what_was_durable() {
+    let fs = MemFs::new();
+    let engine = start(&fs).unwrap();
+    fill(&engine, 3);
+    put(&engine, "key", "value");
+    merge_all(&engine);
+    drop(engine);
+    let file = fs.open(Path::new("data/DURABLE"), wal::OpenMode::Write).unwrap();
+    file.write_all_at(b"9", 6).and_then(|()| file.write_all_at(b"9", 7)).unwrap();
+    let report = check(Arc::new(fs.clone()), "data").unwrap();
+    assert_eq!(Vec::from_iter(report.damage.iter().map(|it| it.severity)), [Severity::Hint]);
+    assert_eq!(get(&start(&fs).unwrap(), "key").as_deref(), Some("value"));
+}
+
 #[test]
 fn check_and_salvage_name_the_damage_and_save_the_rest() {
     let fs = MemFs::new();
