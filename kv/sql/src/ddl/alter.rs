@@ -12,7 +12,7 @@
 
 use std::sync::Arc;
 
-use super::backfill::backfill;
+use super::backfill::{backfill, fill_copy};
 use super::batch::in_batches;
 use super::cleanup::{settle, take_over, thaw};
 use super::draft::{Draft, is_widening};
@@ -136,7 +136,7 @@ impl Ddl<'_> {
         new.id = frozen.copy_id.unwrap_or(new.id);
         let new = Arc::new(new);
         if draft.needs_rebuild {
-            self.copy_rows(&frozen, &new)?;
+            self.rebuild(&frozen, &new)?;
         }
         for key in new
             .foreign_keys
@@ -180,8 +180,19 @@ impl Ddl<'_> {
         Ok(())
     }
 
-    /// Inserts the rows of one table into another one, which converts and checks them.
-    pub(super) fn copy_rows(&self, old: &Arc<Table>, new: &Arc<Table>) -> Result<()> {
+    /// Copies the rows of a frozen table, and then fills the ordinary indexes of the copy in sorted runs. A batch of rows with
+    /// their entries would write all over those indexes, and commit in two phases.
+    fn rebuild(&self, frozen: &Arc<Table>, new: &Arc<Table>) -> Result<()> {
+        let mut unindexed = Table::clone(new);
+        for index in unindexed.indexes.iter_mut().filter(|it| !it.is_unique) {
+            index.state = IndexState::DeleteOnly;
+        }
+        let has_rows = self.copy_rows(frozen, &Arc::new(unindexed))?;
+        if has_rows { fill_copy(&self.editor, frozen, new) } else { Ok(()) }
+    }
+
+    /// Inserts the rows of one table into another one, which converts and checks them. Returns whether there were any.
+    pub(super) fn copy_rows(&self, old: &Arc<Table>, new: &Arc<Table>) -> Result<bool> {
         let mut planner = Planner::new(self.environment);
         let old_source = planner.table_ref(old, "");
         let cells: Vec<Expr> =
@@ -216,7 +227,9 @@ impl Ddl<'_> {
         resources.mode.rejects_zero_dates &= resources.mode.is_strict;
         (resources.mode.is_strict, resources.zone) = (true, Zone::UTC);
         resources.mode.keeps_zero_ids |= old.auto_increment().is_some();
+        let mut has_rows = false;
         in_batches(&self.editor, key::row_key(old.id, &[]), |txn, pairs| {
+            has_rows |= !pairs.is_empty();
             txn.depend_on(old)?;
             let (mut executor, mut rows) =
                 (Executor::new(resources, Some(txn), planner.slots), Vec::new());
@@ -231,6 +244,7 @@ impl Ddl<'_> {
                     _ => error,
                 },
             )
-        })
+        })?;
+        Ok(has_rows)
     }
 }

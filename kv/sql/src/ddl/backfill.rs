@@ -39,13 +39,18 @@ const SNAPSHOT_BYTES: usize = 16 << 20;
 
 /// Adds the missing entries of the indexes that are not public yet.
 pub(super) fn backfill(editor: &Editor<'_>, table: &Arc<Table>) -> Result<()> {
-    for index in table.indexes.iter().filter(|it| !it.is_public()) {
-        let mut rest = Some(KeyRange::with_prefix(key::row_key(table.id, &[])));
-        while let Some(range) = rest {
-            rest = Backfill { editor, table, index }.fill_run(range)?;
-        }
-    }
-    Ok(())
+    let mut indexes = table.indexes.iter().filter(|it| !it.is_public());
+    indexes.try_for_each(|index| Backfill { editor, table, index, original: None }.fill())
+}
+
+/// Fills the ordinary indexes of the copy of a frozen table. Nobody else writes its rows, so no entry is stale.
+pub(super) fn fill_copy(
+    editor: &Editor<'_>,
+    original: &Arc<Table>,
+    table: &Arc<Table>,
+) -> Result<()> {
+    let (mut indexes, original) = (table.indexes.iter().filter(|it| !it.is_unique), Some(original));
+    indexes.try_for_each(|index| Backfill { editor, table, index, original }.fill())
 }
 
 /// The backfill of one index.
@@ -53,13 +58,25 @@ struct Backfill<'a> {
     editor: &'a Editor<'a>,
     table: &'a Arc<Table>,
     index: &'a Index,
+    /// The frozen table, if `table` is its copy. The catalog has only the former.
+    original: Option<&'a Arc<Table>>,
 }
 
 impl Backfill<'_> {
+    fn fill(&self) -> Result<()> {
+        let mut rest = Some(KeyRange::with_prefix(key::row_key(self.table.id, &[])));
+        while let Some(range) = rest {
+            rest = self.fill_run(range)?;
+        }
+        Ok(())
+    }
+
     /// Adds the entries of one run from the front of a range of rows. Returns the range that is left.
     fn fill_run(&self, range: KeyRange) -> Result<Option<KeyRange>> {
         let mut run = Run::new(key::index_prefix(self.table.id, self.index.id));
-        let rest = self.scan(range, None, |entry, handle, row_bytes| {
+        // The sizes of rows bound the batches that look them up.
+        let columns = self.original.map(|_| self.columns());
+        let rest = self.scan(range, columns, |entry, handle, row_bytes| {
             run.push(entry, handle, row_bytes);
             if run.is_full() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
         })?;
@@ -71,10 +88,20 @@ impl Backfill<'_> {
             self.write(run.batches(order, BATCH_ROW_BYTES), |txn, it| self.add_unique(txn, it))?;
         } else {
             self.write(run.batches(order, usize::MAX), add_scanned)?;
-            let changed = run.batches(self.find_changed(&run)?, BATCH_ROW_BYTES);
-            self.write(changed, |txn, it| self.remove_stale(txn, it))?;
+            if self.original.is_none() {
+                let changed = run.batches(self.find_changed(&run)?, BATCH_ROW_BYTES);
+                self.write(changed, |txn, it| self.remove_stale(txn, it))?;
+            }
         }
         Ok(rest)
+    }
+
+    /// Returns the ids of the index's columns, ascending.
+    fn columns(&self) -> Vec<u32> {
+        let mut ids =
+            Vec::from_iter(self.index.columns.iter().map(|at| self.table.columns[*at].id));
+        ids.sort_unstable();
+        ids
     }
 
     /// Passes the entry, the handle and the size of each row in a range to `visit`. After a break it finishes the page, and
@@ -85,7 +112,7 @@ impl Backfill<'_> {
         columns: Option<Vec<u32>>,
         mut visit: impl FnMut(&[u8], &[u8], usize) -> ControlFlow<()>,
     ) -> Result<Option<KeyRange>> {
-        let (Backfill { editor, table, index }, mut program) = (self, Program::default());
+        let (Backfill { editor, table, index, .. }, mut program) = (self, Program::default());
         (program.has_keys, program.outputs) = (true, columns);
         let prefix = key::index_prefix(table.id, index.id);
         let (mut entry, mut values) = (prefix.clone(), vec![Value::Null; table.columns.len()]);
@@ -122,10 +149,7 @@ impl Backfill<'_> {
         let row_key = |at| key::row_key(self.table.id, run.handle(at));
         let range = KeyRange { start: row_key(0), end: successor(row_key(last)) };
         let (mut changed, mut unseen) = (Vec::new(), (0..run.len()).peekable());
-        let mut columns =
-            Vec::from_iter(self.index.columns.iter().map(|at| self.table.columns[*at].id));
-        columns.sort_unstable();
-        self.scan(range, Some(columns), |entry, handle, _| {
+        self.scan(range, Some(self.columns()), |entry, handle, _| {
             // An entry ends with its handle, so that of a deleted row differs too.
             let passed = std::iter::from_fn(|| unseen.next_if(|at| run.handle(*at) <= handle));
             changed.extend(passed.filter(|at| !run.has_entry(*at, entry)));
@@ -142,7 +166,7 @@ impl Backfill<'_> {
         work: impl Fn(&mut Txn, Pairs) -> Result<()>,
     ) -> Result<()> {
         in_parts(self.editor, batches.map(Part::Given), |txn, entries| {
-            txn.depend_on(self.table)?;
+            txn.depend_on(self.original.unwrap_or(self.table))?;
             work(txn, entries)
         })
     }
