@@ -4,7 +4,6 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use bytes::Bytes;
-use expr::program::Program;
 
 use super::edit::Editor;
 use crate::codec::key;
@@ -66,11 +65,7 @@ impl Part {
     fn read(&self, txn: &mut Txn) -> Result<(Pairs, Option<KeyRange>)> {
         match self {
             Part::Range(range) => {
-                let mut cursor = Cursor::new(range.clone(), false, Some(BATCH_KEYS));
-                // Even a program that keeps everything makes the stores take their faster way.
-                let mut program = Program::default();
-                program.has_keys = true;
-                cursor.push_down(program.encode());
+                let mut cursor = Cursor::bulk(range.clone(), Some(BATCH_KEYS));
                 let pairs = cursor.next_page(txn)?.unwrap_or_default();
                 Ok((pairs, Some(cursor.rest()).filter(|it| it.start < it.end)))
             }

@@ -14,7 +14,7 @@ use std::task::{Context, Poll};
 
 use bytes::Bytes;
 use client::{Page, Timestamp};
-use expr::program::narrowed;
+use expr::program::{Program, narrowed};
 
 use super::Store;
 use super::ahead::Ahead;
@@ -99,6 +99,14 @@ impl Cursor {
             has_read: false,
             requests: 0,
         }
+    }
+
+    /// Creates a cursor for an ascending pass over many pairs. Even a program that keeps everything makes the stores take their faster way.
+    pub(crate) fn bulk(range: KeyRange, expected: Option<usize>) -> Cursor {
+        let (mut cursor, mut program) = (Cursor::new(range, false, expected), Program::default());
+        program.has_keys = true;
+        cursor.push_down(program.encode());
+        cursor
     }
 
     pub(crate) fn has_several_ranges(&self) -> bool {

@@ -11,6 +11,7 @@ use rand::prelude::*;
 use sql::{Kind, Options, Session};
 
 use crate::cluster::{Event, LOCK_TTL_MS, Stores, connect, execute, on_thread, run};
+use crate::write_lease::write_directly;
 
 pub(crate) fn filled(rows: usize) -> (Arc<Stores>, Session) {
     let stores = Stores::new(4);
@@ -192,6 +193,55 @@ fn a_backfill_writes_neighbouring_entries_together() {
 fn a_unique_backfill_bounds_the_rows_that_a_batch_reads() {
     // About five hundred such rows fill a batch.
     assert_sorted_batches(2000, "CREATE UNIQUE INDEX k ON t (k)", 5);
+}
+
+#[test]
+fn a_rebuild_writes_the_rows_first_and_then_neighbouring_entries_together() {
+    let (stores, mut session) = filled(2500);
+    let change = "UPDATE t SET k = id * 7919 % 2500; CREATE INDEX k ON t (k)";
+    execute(&mut session, change).unwrap();
+    let batches = Arc::new(Mutex::new(Vec::new()));
+    let seen = batches.clone();
+    let mut builder = backfilling(&stores, move |keys| seen.lock().push(keys));
+    execute(&mut builder, "ALTER TABLE t MODIFY k VARCHAR(9)").unwrap();
+    let mut batches = batches.lock().clone();
+    batches.retain(|keys| keys[0].starts_with(b"t"));
+    batches.iter_mut().for_each(|keys| keys.sort());
+    batches.sort();
+    // The pages of rows are too short to be reported.
+    assert_eq!(batches.concat().len(), 2500);
+    assert!(batches.concat().is_sorted(), "the batches overlap");
+    assert_eq!(run(&mut session, "SELECT id FROM t FORCE INDEX (k) WHERE k = '419'"), "1");
+    assert_consistent(&mut session, "");
+}
+
+#[test]
+fn check_table_finds_entries_that_are_missing_stale_or_of_another_row() {
+    for (damage, entries, matched) in
+        [("missing", 8, 8), ("stale", 10, 9), ("moved", 9, 8), ("swapped", 9, 7)]
+    {
+        let (stores, mut session) = filled(9);
+        execute(&mut session, "CREATE UNIQUE INDEX k ON t (k); CREATE INDEX sound ON t (k)")
+            .unwrap();
+        write_directly(&stores, async |txn| {
+            // The entries of the first index come before all other keys of the table.
+            let pairs = txn.scan("t", None::<Bytes>, 2).await.unwrap();
+            let [(key, handle), (next_key, next_handle)] = pairs.try_into().unwrap();
+            if matches!(damage, "missing" | "moved") {
+                txn.delete(key.clone());
+            }
+            if matches!(damage, "stale" | "moved") {
+                txn.put([&key[..], b"x"].concat(), handle);
+            } else if damage == "swapped" {
+                txn.put(key, next_handle);
+                txn.put(next_key, handle);
+            }
+        });
+        let problem = format!("Index 'k' has {entries} entries for 9 rows, and {matched} match");
+        let expected =
+            format!("test.t | check | error | {problem}\ntest.t | check | status | Corrupt");
+        assert_eq!(run(&mut session, "CHECK TABLE t"), expected, "{damage}");
+    }
 }
 
 fn assert_sorted_batches(pad_bytes: usize, create: &str, count: usize) {

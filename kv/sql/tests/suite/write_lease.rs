@@ -51,7 +51,10 @@ fn duration_ms(stores: &Stores, session: &mut Session, statement: &str) -> u64 {
 }
 
 /// Writes keys without a SQL server.
-fn write_directly(stores: &Arc<Stores>, write: impl AsyncFnOnce(&mut client::Transaction)) {
+pub(crate) fn write_directly(
+    stores: &Arc<Stores>,
+    write: impl AsyncFnOnce(&mut client::Transaction),
+) {
     let txns = client::Transactions::new(stores.link(|_| true));
     RUNTIME.block_on(async {
         let mut txn = txns.begin_with(client::TxnOptions::default()).await.expect("a timestamp");
