@@ -113,13 +113,18 @@ impl Distribution {
             || longest > 1 && self.share_of_quantiles(longest as f64) > 4.0 * self.share_of_value()
     }
 
-    /// Returns the share of rows whose keys are in a range, which may be that of a single value.
-    pub(crate) fn share_of(&self, range: &KeyRange, is_point: bool) -> f64 {
+    /// Returns the share of rows whose keys are in some ranges, which may be those of single values.
+    pub(crate) fn share_of(&self, ranges: &[KeyRange], are_points: bool) -> f64 {
         let below = |key: &[u8]| self.quantiles.partition_point(|it| it[..] < *key);
-        match below(&range.end).saturating_sub(below(&range.start)) {
-            0 | 1 if is_point => self.share_of_value().min(self.share_of_quantiles(0.5)),
-            count => self.share_of_quantiles((count as f64).max(0.25)),
-        }
+        // Of many narrow ranges, enough contain a quantile to stand for the others. So those share one guess.
+        let missed = self.share_of_quantiles(0.25);
+        let missed = (missed / ranges.len() as f64).max(self.share_of_value().min(missed));
+        let share = |range: &KeyRange| match below(&range.end).saturating_sub(below(&range.start)) {
+            0 | 1 if are_points => self.share_of_value().min(self.share_of_quantiles(0.5)),
+            0 => missed,
+            count => self.share_of_quantiles(count as f64),
+        };
+        ranges.iter().map(share).sum()
     }
 
     /// Returns how many quantiles each value has.

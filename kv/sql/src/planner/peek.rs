@@ -55,7 +55,6 @@ pub(super) fn share_within(
     };
     let ranges = bounds.ranges(ty, &mut |it| value_of(it).map(|it| vec![it]).ok_or(())).ok()?;
     let nulls = ranges.first().is_some_and(|it| it.start == [0]).then_some(distribution.nulls);
-    let (others, is_point) =
-        (ranges.iter().skip(nulls.is_some().into()), bounds.points().is_some());
-    Some(others.map(|it| distribution.share_of(it, is_point)).chain(nulls).sum())
+    let others = &ranges[nulls.is_some().into()..];
+    Some(distribution.share_of(others, bounds.points().is_some()) + nulls.unwrap_or(0.0))
 }
