@@ -80,6 +80,7 @@ pub(crate) use system::{Subjects, SystemTable};
 const DEPTH_MAX: usize = 1200;
 const NODES_MAX: usize = 2 << 20;
 const QUERIES_MAX: usize = 2048;
+const SIBLING_QUERIES_MAX: usize = 16 << 10;
 
 /// The context in which the names of a statement are resolved.
 #[derive(Clone, Copy)]
@@ -153,7 +154,9 @@ pub(crate) struct Planner<'a> {
     recursive_reads: Vec<Slot>,
     depth: usize,
     nodes: usize,
+    /// The queries, joins and windows that may run within each other, and those in the smaller sides of set operations.
     queries: usize,
+    sibling_queries: usize,
     /// The number of references to tables.
     pub(crate) tables: usize,
     /// Whether a query has `FOR UPDATE`.
@@ -186,6 +189,7 @@ impl<'a> Planner<'a> {
             depth: 0,
             nodes: 0,
             queries: 0,
+            sibling_queries: 0,
             tables: 0,
             locks_exclusively: false,
         }
@@ -214,6 +218,7 @@ impl<'a> Planner<'a> {
         if self.depth == DEPTH_MAX
             || self.nodes + self.slots > NODES_MAX
             || self.queries > QUERIES_MAX
+            || self.sibling_queries > SIBLING_QUERIES_MAX
         {
             bail!(TooComplex, "The statement is too complex, or a view refers to itself");
         }

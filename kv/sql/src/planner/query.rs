@@ -128,9 +128,9 @@ impl Planner<'_> {
                 let rows = rows.iter().map(|row| planner.exprs(row)).collect::<Result<_>>()?;
                 planner.values(&names, rows).map(planned)
             }
-            Body::Set { operator, is_all, left, right } => {
-                let sides = [planner.body(left)?, planner.body(right)?];
-                planner.set_operation(*operator, *is_all, sides)
+            Body::Set { first, links } => {
+                let tree = planner.set_tree(first, links)?;
+                planner.set_operations(tree)
             }
         })
     }
@@ -168,11 +168,12 @@ impl Planner<'_> {
         let (ctes, scopes) = (self.ctes.split_off(at), self.scopes.split_off(entry.scopes));
         let ast::Cte { name, columns, query, is_recursive } = &*entry.cte;
         let (fields, rows) = match &query.body {
-            Body::Set { operator: SetOperator::Union, is_all, left, right } if *is_recursive => {
-                let (rows, slice) = (
-                    self.recursive(&entry, *is_all, left, right)?,
-                    self.slice(query.limit.as_ref())?,
-                );
+            Body::Set { first, links }
+                if *is_recursive
+                    && links.last().is_some_and(|it| it.operator == SetOperator::Union) =>
+            {
+                let (rows, slice) =
+                    (self.recursive(&entry, first, links)?, self.slice(query.limit.as_ref())?);
                 self.ordered(rows, &query.order, slice)?
             }
             _ => self.unplanned(query)?,

@@ -8,37 +8,52 @@ use std::sync::Arc;
 use super::Planner;
 use super::join::{Join, Opaque, Relation, planned};
 use super::scope::{CteEntry, renamed};
-use super::set_operation::{converted, project, same_width};
+use super::set_operation::{SetTree, converted, project, same_width};
 use super::stages::Stages;
 use crate::datum::Type;
 use crate::error::{Error, Result, bail, error};
 use crate::plan::{Field, Plan, Query, Slot, slots_of};
-use crate::syntax::ast::{Body, SetOperator};
+use crate::syntax::ast::{Body, SetLink, SetOperator, Source};
 
 impl Planner<'_> {
+    /// Plans a chain that ends with a `UNION`.
     pub(super) fn recursive(
         &mut self,
         entry: &CteEntry,
-        is_all: bool,
-        anchor: &Body,
-        step: &Body,
+        first: &Body,
+        links: &[SetLink],
     ) -> Result<Opaque> {
-        let anchor = self.body(anchor)?;
+        let is_step =
+            |it: &&SetLink| it.operator == SetOperator::Union && names(&it.side, &entry.cte.name);
+        let count = links.iter().rev().take_while(is_step).count().max(1);
+        let (anchors, steps) = links.split_at(links.len() - count);
+        let SetLink { operator, is_all, .. } = steps[count - 1];
+        if is_all && steps.iter().any(|it| !it.is_all) {
+            return Err(Error::unsupported(
+                "UNION DISTINCT and then UNION ALL in a recursive query",
+            ));
+        }
+        let anchor = self.set_tree(first, anchors)?;
         let widened = |ty: &Type| if *ty == Type::Null { Type::TEXT } else { ty.widened() };
-        let (columns, _) = &anchor;
+        let columns = anchor.columns()?;
         let fields: Vec<_> =
             columns.iter().map(|it| self.field(&it.name, (widened(&it.ty), it.strength))).collect();
         let fields = renamed(&fields, "", &entry.cte.columns)?;
         self.ctes.push(CteEntry { current_row: Some(fields.clone()), ..entry.clone() });
         let reads = self.recursive_reads.len();
-        let (step, outer) = self.correlated(|planner| planner.body(step))?;
+        let (step, outer) =
+            self.correlated(|planner| planner.set_tree(&steps[0].side, &steps[1..]))?;
         self.recursive_reads.truncate(reads);
         self.ctes.pop();
         if !outer.contains(&fields[0].slot) {
-            return self.set_operation(SetOperator::Union, is_all, [anchor, step]);
+            let sides = Box::new([anchor, step]);
+            return self.set_operations(SetTree::Operation { operator, is_all, sides });
         }
-        let [anchor, step] = [anchor, step].map(|it| Query::of(it, &self.environment));
-        same_width(fields.len(), step.fields.len())?;
+        same_width(fields.len(), step.columns()?.len())?;
+        let [anchor, step] = [anchor, step].map(|tree| {
+            let rows = self.set_operations_as(tree, &fields);
+            Query::of(rows, &self.environment)
+        });
         let plan = Plan::Recursive {
             anchor: Box::new(project(anchor, &fields)),
             derived: converted(&step.fields, &fields),
@@ -63,6 +78,18 @@ impl Planner<'_> {
         self.references.extend(slots_of(row));
         Ok((Join::default(), renamed(row, alias, &[])?))
     }
+}
+
+/// Whether a `SELECT` has a common table expression in its own `FROM`.
+fn names(body: &Body, cte: &str) -> bool {
+    fn has(source: &Source, cte: &str) -> bool {
+        match source {
+            Source::Table { name, .. } => name.database.is_none() && name.table == cte,
+            Source::Derived { .. } => false,
+            Source::Join { left, right, .. } => has(left, cte) || has(right, cte),
+        }
+    }
+    matches!(body.without_parentheses(), Body::Select(it) if it.from.iter().any(|it| has(it, cte)))
 }
 
 pub(super) fn misplaced_table() -> Error {

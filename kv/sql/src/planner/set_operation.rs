@@ -1,8 +1,9 @@
-//! `UNION`, `INTERSECT` and `EXCEPT`: the types of their columns, and the conditions and limits that reach their sides.
+//! `UNION`, `INTERSECT` and `EXCEPT`: the conversion of their columns, and the conditions and limits that reach their sides.
+
+mod tree;
 
 use std::sync::Arc;
 
-use super::collation::derived;
 use super::join::{First, Opaque, Unplanned};
 use super::operand::as_text;
 use super::quotient::is_rounding;
@@ -15,6 +16,8 @@ use crate::plan::{
 };
 use crate::syntax::ast::SetOperator;
 
+pub(super) use self::tree::SetTree;
+
 /// A set operation whose sides are not planned yet.
 struct SetOperation {
     operator: SetOperator,
@@ -24,35 +27,39 @@ struct SetOperation {
 }
 
 impl Planner<'_> {
-    pub(super) fn set_operation(
-        &mut self,
-        operator: SetOperator,
-        is_all: bool,
-        mut sides: [Opaque; 2],
-    ) -> Result<Opaque> {
-        let [(left, _), (right, _)] = &sides;
-        same_width(left.len(), right.len())?;
-        let column = |(a, b): (&Arc<Field>, &Arc<Field>)| {
-            let both = [a, b].map(|it| Expr::Field(it.clone()));
-            let ty = match (&a.ty, &b.ty) {
-                (Type::Float, blob) | (blob, Type::Float) if blob.is_blob() => blob.clone(),
-                (Type::Null, only) | (only, Type::Null) => only.clone(),
-                (one, other) => one.unify(other).without_words(),
-            };
-            Ok(self.field(&a.name, derived(ty, &both, true)?))
-        };
-        let mut fields: Vec<_> = left.iter().zip(right).map(column).collect::<Result<_>>()?;
-        // Otherwise a row of a long chain would be copied, and looked up, at each further link.
-        let (own, left) = &mut sides[0];
-        let is_same =
-            |(a, b): (&Arc<Field>, &Arc<Field>)| (&a.ty, a.strength) == (&b.ty, b.strength);
-        if left.is_set_operation() && own.iter().zip(&fields).all(is_same) {
-            fields.clone_from(own);
-            if !is_all {
-                left.allow_repeats();
-            }
+    pub(super) fn set_operations(&mut self, tree: SetTree) -> Result<Opaque> {
+        let columns = tree.columns()?;
+        Ok(self.set_operations_as(tree, &columns))
+    }
+
+    /// Returns the result of a tree in new slots, with the names and types of `columns`. A single side stays as it is.
+    pub(super) fn set_operations_as(&mut self, tree: SetTree, columns: &[Arc<Field>]) -> Opaque {
+        if let SetTree::Side(only) = tree {
+            return only;
         }
-        Ok((fields.clone(), Box::new(SetOperation { operator, is_all, sides, fields })))
+        let column = |it: &Arc<Field>| self.field(&it.name, (it.ty.clone(), it.strength));
+        SetOperation::of(tree, &Vec::from_iter(columns.iter().map(column)))
+    }
+}
+
+impl SetOperation {
+    /// All operations of the tree fill the same slots, so a row is converted and copied only once.
+    fn of(tree: SetTree, fields: &[Arc<Field>]) -> Opaque {
+        let (operator, is_all, sides) = match tree {
+            SetTree::Side(side) => return side,
+            SetTree::Operation { operator, is_all, sides } => (operator, is_all, *sides),
+        };
+        let sides = sides.map(|tree| {
+            let is_operation = matches!(tree, SetTree::Operation { .. });
+            let mut side = SetOperation::of(tree, fields);
+            // Otherwise a row would be looked up at each level.
+            if is_operation && !is_all {
+                side.1.allow_repeats();
+            }
+            side
+        });
+        let operation = SetOperation { operator, is_all, sides, fields: fields.to_vec() };
+        (fields.to_vec(), Box::new(operation))
     }
 }
 

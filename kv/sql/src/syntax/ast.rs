@@ -10,7 +10,8 @@ use crate::error::{Result, bail};
 
 pub(crate) use query::{
     Arithmetic, Body, Call, Comparison, Cte, Expr, Frame, FrameBound, Item, Join, JoinCondition,
-    Limit, Lock, Locking, Order, Origin, Query, Select, SetOperator, Source, Strength, Window,
+    Limit, Lock, Locking, Order, Origin, Query, Select, SetLink, SetOperator, Source, Strength,
+    Window,
 };
 
 #[derive(Debug)]

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use super::ast::{
     Body, Cte, Expr, Item, Join, JoinCondition, Limit, Lock, Locking, Order, Query, Select,
-    SetOperator, Source,
+    SetLink, SetOperator, Source,
 };
 use super::lexer::Token;
 use super::parser::Parser;
@@ -91,18 +91,12 @@ impl Parser<'_> {
         operators: &[(&'static str, SetOperator)],
         operand: fn(&mut Self) -> Result<Body>,
     ) -> Result<Body> {
-        let mut left = operand(self)?;
+        let (first, mut links) = (operand(self)?, Vec::new());
         while let Some(operator) = self.choose(operators.iter().copied()) {
-            self.deepen()?;
             let is_all = !self.eat("DISTINCT") && self.eat("ALL");
-            left = Body::Set {
-                operator,
-                is_all,
-                left: Box::new(left),
-                right: Box::new(operand(self)?),
-            };
+            links.push(SetLink { operator, is_all, side: operand(self)? });
         }
-        Ok(left)
+        Ok(if links.is_empty() { first } else { Body::Set { first: Box::new(first), links } })
     }
 
     fn body(&mut self) -> Result<Body> {
@@ -293,7 +287,9 @@ impl Parser<'_> {
 fn lock_last_select(body: &mut Body, lock: &mut Option<Lock>) {
     match body {
         _ if lock.is_none() => {}
-        Body::Set { right, .. } => lock_last_select(right, lock),
+        Body::Set { links, .. } => {
+            links.last_mut().into_iter().for_each(|it| lock_last_select(&mut it.side, lock));
+        }
         Body::Nested(query) if matches!(query.body, Body::Select(_)) && query.lock.is_none() => {
             query.lock = lock.take();
         }

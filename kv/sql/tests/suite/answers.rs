@@ -90,4 +90,4 @@ scripts!(json, alter, views, strict, dates, collations, mixed, limits, random, f
 scripts!(foreign_keys, zones, lenient, generated, temporary, clauses, catalog);
 scripts!(comparisons, functions, assignments, library, statements, introspection, latin1, dialects);
 scripts!(prefixes, parameters, names, words, sessions, outer_aggregates, patterns);
-scripts!(evaluation_order);
+scripts!(evaluation_order, unions);

@@ -47,14 +47,15 @@ fn deep_statements_run_or_are_refused() {
         ("", " = 1"),
         ("ABS(", ")"),
         ("(SELECT ", ")"),
-        ("", " UNION SELECT 1"),
+        ("", " EXCEPT SELECT 1"),
+        ("", " EXCEPT SELECT 1 UNION SELECT 2"),
         ("* FROM (SELECT ", ") t"),
         ("1 BETWEEN 0 AND ", ""),
     ];
     on_thread(|| {
         let mut session = Stores::new(3).connect();
         for (before, after) in shapes {
-            for depth in [30, 60, 190, 950, 5000] {
+            for depth in [30, 60, 190, 590, 950, 1190, 5000] {
                 let failure = failure(
                     &mut session,
                     &format!("SELECT {}1{}", before.repeat(depth), after.repeat(depth)),
@@ -76,6 +77,11 @@ fn deep_statements_run_or_are_refused() {
             .collect();
         assert_eq!(
             failure(&mut session, &format!("WITH t0 AS (SELECT 1){doubling} SELECT * FROM t39")),
+            Some(Kind::TooComplex)
+        );
+        let unions = doubling.replace(" a, ", " UNION ALL SELECT 1 FROM ");
+        assert_eq!(
+            failure(&mut session, &format!("WITH t0 AS (SELECT 1){unions} SELECT * FROM t39")),
             Some(Kind::TooComplex)
         );
         execute(

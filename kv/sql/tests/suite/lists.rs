@@ -55,6 +55,48 @@ fn a_search_tree_has_the_value_of_its_branches() {
 }
 
 #[test]
+fn a_search_tree_has_the_value_of_ranges_that_overlap() {
+    let (mut session, rng) = (session(), &mut StdRng::seed_from_u64(1));
+    for (column, prefix) in [("a", ""), ("d", ""), ("s", "k"), ("s", "K")] {
+        let branch = |at: usize| {
+            let low = rng.random_range(10..70);
+            // A few long ranges reach past those that begin after them.
+            let high = low + rng.random_range(0..if at.is_multiple_of(16) { 25 } else { 2 });
+            let [low, high] = [low, high].map(|it| format!("'{prefix}{it}'"));
+            match at % 4 {
+                0 => format!("$ BETWEEN {low} AND {high} AND b = {}", at % 3),
+                1 => format!("{low} < $ AND {high} >= $"),
+                2 => format!("$ <> {low} AND $ < {high} AND $ >= {low}"),
+                _ => format!("$ = {low} AND b > 0"),
+            }
+        };
+        let tests = Vec::from_iter((0..48).map(branch)).join(" OR ");
+        for test in [format!("({tests})"), format!("NOT ({tests})"), format!("{tests} OR id = 3")] {
+            let [tree, plain] = [column, &format!("COALESCE({column})")]
+                .map(|it| format!("SELECT id FROM t WHERE {test}").replace('$', it));
+            let rows = run(&mut session, &tree);
+            assert!((20..=180).contains(&rows.lines().count()), "{tree}: {rows}");
+            assert_eq!(rows, run(&mut session, &plain), "{tree}");
+            assert!(plan(&mut session, &tree).contains(&format!("(t.{column} <= ")), "{tree}");
+        }
+    }
+}
+
+#[test]
+fn many_narrow_ranges_are_read_by_an_index() {
+    let mut session = session();
+    let script = "CREATE TABLE u (id INT PRIMARY KEY, k INT, v INT, KEY (k));
+        INSERT INTO u SELECT x.id * 200 + y.id, y.id * 100 + x.id, 1 FROM t x, t y WHERE x.id < 100; ANALYZE TABLE u";
+    execute(&mut session, script).unwrap();
+    for (width, uses_index) in [(0, true), (150, false)] {
+        let range = |at: usize| format!("k BETWEEN {} AND {}", at * 197, at * 197 + width);
+        let tests = Vec::from_iter((0..100).map(range)).join(" OR ");
+        let plan = plan(&mut session, &format!("SELECT SUM(v) FROM u WHERE {tests}"));
+        assert_eq!(plan.contains("Range scan of u by k"), uses_index, "{plan}");
+    }
+}
+
+#[test]
 fn branches_with_bound_binary_keys_are_searched() {
     let mut session = Stores::new(1000).connect();
     let script = "CREATE TABLE t (id BINARY(2)); INSERT INTO t VALUES ('17'), ('99')";
@@ -101,10 +143,29 @@ fn a_chain_of_unions_handles_each_row_once() {
         ("SELECT 1 UNION SELECT 1 UNION ALL SELECT 1", "1\n1"),
         ("SELECT 1 UNION ALL SELECT 1 UNION ALL SELECT 2 EXCEPT SELECT 2", "1"),
         ("SELECT 1 UNION SELECT 1 UNION SELECT 2 EXCEPT ALL SELECT 1", "2"),
-        ("SELECT 'a' UNION SELECT 'A' UNION SELECT 'b' COLLATE utf8mb4_bin", "a\nb"),
+        ("SELECT 'a' UNION SELECT 'A' UNION SELECT 'b' COLLATE utf8mb4_bin", "a\nA\nb"),
     ] {
         assert_eq!(run(&mut session, query), expected, "{query}");
     }
+}
+
+#[test]
+fn a_union_may_have_thousands_of_sides() {
+    let mut session = session();
+    // The operator before the side at a position is a `UNION ALL`, unless it is given here.
+    let mut rows = |other: fn(usize) -> Option<&'static str>| {
+        let link = |at| format!(" {} SELECT {}", other(at).unwrap_or("UNION ALL"), at % 1000);
+        let chain = String::from_iter((1..3000).map(link));
+        let rows = run(&mut session, &format!("SELECT 0{chain}"));
+        Vec::from_iter(rows.lines().map(|it| it.parse::<usize>().expect(it)))
+    };
+    let values = |range: std::ops::Range<usize>| range.map(|it| it % 1000);
+    assert_eq!(rows(|_| None), Vec::from_iter(values(0..3000)));
+    assert_eq!(rows(|_| Some("UNION")), Vec::from_iter(0..1000));
+    let distinct = (0..1000).chain(values(1701..3000));
+    assert_eq!(rows(|at| [300, 1700].contains(&at).then_some("UNION")), Vec::from_iter(distinct));
+    let without = (0..1000).filter(|it| *it != 700).chain(values(1701..3000));
+    assert_eq!(rows(|at| (at == 1700).then_some("EXCEPT")), Vec::from_iter(without));
 }
 
 /// Comparing each row with all of the subquery would not end in the time that a test has.

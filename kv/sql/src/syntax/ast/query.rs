@@ -54,17 +54,43 @@ pub(crate) enum Body {
     Select(Box<Select>),
     Values(Vec<Vec<Expr>>),
     Nested(Box<Query>),
-    Set { operator: SetOperator, is_all: bool, left: Box<Body>, right: Box<Body> },
+    /// Set operations from left to right. There is at least one link.
+    Set {
+        first: Box<Body>,
+        links: Vec<SetLink>,
+    },
+}
+
+/// A set operator with its right side.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct SetLink {
+    pub(crate) operator: SetOperator,
+    pub(crate) is_all: bool,
+    pub(crate) side: Body,
 }
 
 impl Body {
+    /// Returns it without the parentheses that have no clauses of their own.
+    pub(crate) fn without_parentheses(&self) -> &Body {
+        match self {
+            Body::Nested(query)
+                if let Query { with, body, order, limit: None, lock: None } = &**query
+                    && with.is_empty()
+                    && order.is_empty() =>
+            {
+                body.without_parentheses()
+            }
+            other => other,
+        }
+    }
+
     /// Whether its first `SELECT` has `SQL_CALC_FOUND_ROWS`.
     pub(crate) fn counts_rows(&self) -> bool {
         match self {
             Body::Select(select) => select.counts_rows,
             Body::Values(_) => false,
             Body::Nested(query) => query.body.counts_rows(),
-            Body::Set { left, .. } => left.counts_rows(),
+            Body::Set { first, .. } => first.counts_rows(),
         }
     }
 }
