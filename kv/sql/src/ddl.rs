@@ -20,7 +20,7 @@ mod garbage;
 mod temporary;
 mod view;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use crate::catalog::{
@@ -127,13 +127,8 @@ impl Ddl<'_> {
             let Ok(collation) = catalog.database(name) else {
                 bail!(DropUnknownDatabase, "Can't drop database '{name}'; database doesn't exist");
             };
+            require_childless(catalog, |it| is_checked && it.database == name, cannot_drop)?;
             for table in catalog.tables.values().filter(|it| it.name.database == name) {
-                require_childless(
-                    catalog,
-                    &table.name,
-                    |it| is_checked && it.database != name,
-                    cannot_drop,
-                )?;
                 edit.drop_table(table)?;
             }
             catalog
@@ -202,7 +197,7 @@ impl Ddl<'_> {
             let (old, id) = (catalog.table(&name)?, edit.new_id());
             // Writers of its parents may not know it yet.
             frozen = (old.is_frozen && !old.foreign_keys.is_empty()).then_some(id);
-            require_childless(catalog, &name, |_| is_checked, cannot_truncate)?;
+            require_childless(catalog, |it| is_checked && *it == name, cannot_truncate)?;
             edit.drop_table(old)?;
             edit.add(&Object::Table(Arc::new(Table {
                 id,
@@ -226,26 +221,20 @@ impl Ddl<'_> {
             names.iter().map(|it| self.authorize(Privilege::Drop, it)).collect::<Result<_>>()?;
         let (own, names): (Vec<Name>, _) =
             names.into_iter().partition(|it| !is_view && self.temporary.contains_key(it));
-        let (mut missing, is_checked) = (BTreeMap::new(), self.checks_foreign_keys);
+        let (mut missing, drops_tables) = (BTreeMap::new(), !is_view && !is_temporary);
+        let is_checked = drops_tables && self.checks_foreign_keys;
+        let checked = BTreeSet::from_iter(names.iter().filter(|_| is_checked));
         self.change(false, |catalog, edit| {
             for name in &names {
                 let unknown = error!(BadTable, "Unknown table '{name}'");
                 match (catalog.tables.get(name), catalog.views.get(name)) {
-                    (Some(table), _) if !is_view && !is_temporary => {
-                        require_childless(
-                            catalog,
-                            name,
-                            |it| is_checked && !names.contains(it),
-                            cannot_drop,
-                        )?;
-                        edit.drop_table(table)?
-                    }
+                    (Some(table), _) if drops_tables => edit.drop_table(table)?,
                     (_, Some(view)) if is_view => edit.remove(&Object::View(view.clone()))?,
                     _ if is_optional => drop(missing.insert(name, unknown)),
                     _ => return Err(unknown),
                 }
             }
-            Ok(())
+            require_childless(catalog, |it| checked.contains(it), cannot_drop)
         })?;
         own.iter().for_each(|it| drop(self.drop_temporary(it)));
         self.warnings.extend(missing.into_values());

@@ -150,18 +150,18 @@ pub(super) fn announce(parents: &[&Arc<Table>], edit: &mut Edit<'_>) -> Result<(
     raised.into_iter().try_for_each(|it| edit.replace(&Object::Table(Arc::new(it))))
 }
 
-/// Fails if a table is the parent of another one that stays.
+/// Fails if one of some tables is the parent of a table that is not among them.
 pub(super) fn require_childless(
     catalog: &Catalog,
-    parent: &Name,
-    stays: impl Fn(&Name) -> bool,
+    is_among: impl Fn(&Name) -> bool,
     refuse: fn(&Name, &Name) -> Error,
 ) -> Result<()> {
-    let child = catalog
-        .tables
-        .values()
-        .find(|it| it.name != *parent && stays(&it.name) && refers_to(it, parent));
-    child.map_or(Ok(()), |it| Err(refuse(parent, &it.name)))
+    let references = catalog.tables.values().flat_map(|child| {
+        child.foreign_keys.iter().map(|key| (key.parent(&child.name), &child.name))
+    });
+    let mut broken = references.filter(|(parent, child)| is_among(parent) && !is_among(child));
+    let first = broken.find(|(parent, _)| catalog.tables.contains_key(parent));
+    first.map_or(Ok(()), |(parent, child)| Err(refuse(&parent, child)))
 }
 
 pub(super) fn cannot_drop(parent: &Name, child: &Name) -> Error {
