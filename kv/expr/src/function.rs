@@ -22,6 +22,7 @@ use std::ops::RangeInclusive;
 use std::sync::LazyLock;
 
 pub use self::date::is_interval;
+pub use self::text::like;
 use crate::datum::{Collation, Context, Length, Type, Value};
 use crate::error::{Error, Kind, Result, bail, error};
 

@@ -130,8 +130,8 @@ pub(crate) struct Planner<'a> {
     inserted: Option<TableRef>,
     /// The fields of a file that are named as variables.
     loaded: Vec<Arc<Field>>,
-    /// The columns that the `WHERE` of the innermost query equates with text.
-    equalities: system::Equalities,
+    /// The columns that the `WHERE` of the innermost query compares with text.
+    demands: system::Demands,
     /// The slots of the [figures](system) of `information_schema` that were not asked for; `None` if they are fetched.
     omitted_figures: Option<Vec<Slot>>,
     /// The innermost view whose query is being planned.
@@ -174,7 +174,7 @@ impl<'a> Planner<'a> {
             references,
             inserted: None,
             loaded: Vec::new(),
-            equalities: Vec::new(),
+            demands: Vec::new(),
             omitted_figures: None,
             view: None,
             is_in_catalog: false,

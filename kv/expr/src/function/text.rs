@@ -388,7 +388,8 @@ fn locate(needle: &Value, haystack: &Value, start: usize) -> Option<usize> {
 }
 
 /// Matches a pattern of `LIKE`. After a mismatch only the last `%` is extended, so the time is not exponential.
-pub(super) fn like(text: &str, pattern: &str, escape: Option<char>, collation: Collation) -> bool {
+#[must_use]
+pub fn like(text: &str, pattern: &str, escape: Option<char>, collation: Collation) -> bool {
     let is_same = |a: Option<char>, b: Option<char>| {
         a.zip(b).is_some_and(|(a, b)| {
             let bytes = u8::try_from(a).ok().zip(u8::try_from(b).ok());

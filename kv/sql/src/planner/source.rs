@@ -24,10 +24,10 @@ impl Planner<'_> {
         filter: Option<&ast::Expr>,
     ) -> Result<Rows> {
         self.queries += 1;
-        let equalities = filter.map(|it| self.equalities_of(it)).unwrap_or_default();
-        let outer = std::mem::replace(&mut self.equalities, equalities);
+        let demands = filter.map(|it| self.demands_of(it)).unwrap_or_default();
+        let outer = std::mem::replace(&mut self.demands, demands);
         let (mut join, fields) = from.map_or(Ok(Rows::default()), |it| self.source(it))?;
-        self.equalities = outer;
+        self.demands = outer;
         if let Some(filter) = filter {
             join.conditions.extend(self.conjuncts(filter, &fields)?);
         }

@@ -7,8 +7,9 @@
 use std::sync::Arc;
 
 use super::{Environment, Planner};
-use crate::datum::{Type, Value};
+use crate::datum::{Collation, Type, Value};
 use crate::error::Result;
+use crate::function::like;
 use crate::plan::{Expr, Query, Statement};
 use crate::syntax::ast::{self, Comparison};
 
@@ -19,16 +20,26 @@ const FIGURES: [&str; 5] =
 /// A further column of numbers that may all be null.
 const CARDINALITY: &str = "CARDINALITY";
 
+/// Maximum length of a pattern that is matched during planning, which nothing interrupts.
+const PATTERN_BYTES_MAX: usize = 256;
+
 /// The columns and rows of a table of `information_schema`.
 pub(crate) type SystemTable = (Vec<&'static str>, Vec<Vec<Value>>);
 
-/// Columns, each with the texts of which it must equal one.
-pub(super) type Equalities = Vec<(Vec<String>, Vec<String>)>;
+/// The paths of columns, each with a demand on its values.
+pub(super) type Demands = Vec<(Vec<String>, Demand)>;
+
+#[derive(Clone, Debug)]
+pub(super) enum Demand {
+    OneOf(Vec<String>),
+    /// A pattern with the default escape character.
+    Like(String),
+}
 
 /// The values that a query demands of columns of a system table. Rows with others may be left out.
 #[derive(Debug, Default)]
 pub(crate) struct Subjects {
-    equalities: Vec<(String, Vec<String>)>,
+    demands: Vec<(String, Demand)>,
     /// Whether the figures of tables must be fetched.
     pub(crate) has_figures: bool,
 }
@@ -36,13 +47,23 @@ pub(crate) struct Subjects {
 impl Subjects {
     /// Whether a row with this text in a column can matter, in whatever collation it is compared.
     pub(crate) fn admit(&self, column: &str, text: &str) -> bool {
-        let differs = |wanted: &String| {
-            text.is_ascii() && wanted.is_ascii() && !text.trim().eq_ignore_ascii_case(wanted.trim())
-        };
-        !self
-            .equalities
-            .iter()
-            .any(|(name, wanted)| name.eq_ignore_ascii_case(column) && wanted.iter().all(differs))
+        let mut own = self.demands.iter().filter(|(name, _)| name.eq_ignore_ascii_case(column));
+        !text.is_ascii() || own.all(|(_, demand)| demand.admits(text))
+    }
+}
+
+impl Demand {
+    /// Whether an ASCII text may satisfy it.
+    fn admits(&self, text: &str) -> bool {
+        match self {
+            Demand::OneOf(texts) => {
+                texts.iter().any(|it| !it.is_ascii() || it.trim().eq_ignore_ascii_case(text.trim()))
+            }
+            Demand::Like(pattern) if pattern.len() > PATTERN_BYTES_MAX || !pattern.is_ascii() => {
+                true
+            }
+            Demand::Like(pattern) => like(text, pattern, Some('\\'), Collation::default()),
+        }
     }
 }
 
@@ -60,8 +81,8 @@ impl<'a> Planner<'a> {
         })
     }
 
-    /// Finds the equalities that follow from a condition.
-    pub(super) fn equalities_of(&self, condition: &ast::Expr) -> Equalities {
+    /// Finds the demands that follow from a condition.
+    pub(super) fn demands_of(&self, condition: &ast::Expr) -> Demands {
         let text = |expr: &ast::Expr| match expr {
             ast::Expr::Literal(Value::Text(text, _)) => Some(text.to_string()),
             ast::Expr::Parameter(at, _)
@@ -75,19 +96,26 @@ impl<'a> Planner<'a> {
             _ => None,
         };
         match condition {
-            ast::Expr::And(parts) => parts.iter().flat_map(|it| self.equalities_of(it)).collect(),
+            ast::Expr::And(parts) => parts.iter().flat_map(|it| self.demands_of(it)).collect(),
             ast::Expr::Compare(Comparison::Eq, pair)
                 if let [ast::Expr::Column(path), value] = &**pair
                     && is_subject(path) =>
             {
-                text(value).map(|it| (path.clone(), vec![it])).into_iter().collect()
+                text(value).map(|it| (path.clone(), Demand::OneOf(vec![it]))).into_iter().collect()
             }
             ast::Expr::In(operand, list)
                 if let ast::Expr::Column(path) = &**operand
                     && is_subject(path) =>
             {
                 let texts: Option<Vec<String>> = list.iter().map(text).collect();
-                texts.map(|it| (path.clone(), it)).into_iter().collect()
+                texts.map(|it| (path.clone(), Demand::OneOf(it))).into_iter().collect()
+            }
+            ast::Expr::Call(call)
+                if let [ast::Expr::Column(path), pattern] = &call.arguments[..]
+                    && call.name == "like"
+                    && is_subject(path) =>
+            {
+                text(pattern).map(|it| (path.clone(), Demand::Like(it))).into_iter().collect()
             }
             _ => Vec::new(),
         }
@@ -95,13 +123,13 @@ impl<'a> Planner<'a> {
 
     /// Plans a table of `information_schema`; `None` if there is no such table.
     pub(super) fn system_table(&mut self, name: &str, alias: &str) -> Result<Option<Query>> {
-        let own = self.equalities.iter().filter_map(|(path, text)| match &path[..] {
-            [column] => Some((column.clone(), text.clone())),
-            [.., table, column] if table == alias => Some((column.clone(), text.clone())),
+        let own = self.demands.iter().filter_map(|(path, demand)| match &path[..] {
+            [column] => Some((column.clone(), demand.clone())),
+            [.., table, column] if table == alias => Some((column.clone(), demand.clone())),
             _ => None,
         });
         let subjects =
-            Subjects { equalities: own.collect(), has_figures: self.omitted_figures.is_none() };
+            Subjects { demands: own.collect(), has_figures: self.omitted_figures.is_none() };
         let Some((columns, rows)) = (self.environment.system_table)(name, &subjects)? else {
             return Ok(None);
         };

@@ -121,7 +121,11 @@ impl Session {
                 .ok_or_else(|| error!(NoDatabase, "No database selected"))?;
             self.check_database(&name).map(|()| name)
         };
-        let tables = |name: &str| format!("TABLES WHERE TABLE_SCHEMA = {}", quote(name));
+        // Here the pattern keeps the rows of other tables from being computed.
+        let tables = |name: &str| {
+            let (name, like) = (quote(name), quote(like.unwrap_or("%")));
+            format!("TABLES WHERE TABLE_SCHEMA = {name} AND TABLE_NAME LIKE {like}")
+        };
         let of_table = |source: &str, name| -> Result<String> {
             let own = self.visible(&*self.instance.store.current_catalog()?, name)?;
             let source = if self.temporary.contains_key(&own) {
