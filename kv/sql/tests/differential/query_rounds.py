@@ -25,7 +25,9 @@ SHAPES = (
     SELECT id, DENSE_RANK() OVER (ORDER BY {sortable}{direction}) FROM t ORDER BY id;
     SELECT id FROM t WHERE {operand} {not}IN (SELECT {operand} FROM t WHERE id > 6) ORDER BY id;
     SELECT t.id, u.n FROM t JOIN (SELECT id AS n, {operand} AS v FROM t) AS u ON {operand} = u.v ORDER BY 1, 2;
-    SELECT COUNT(*) FROM (SELECT {operand} FROM t UNION SELECT {operand} FROM t) AS u"""))
+    SELECT COUNT(*) FROM (SELECT {operand} FROM t UNION SELECT {operand} FROM t) AS u;
+    SELECT id, {operand} FROM t UNION ALL SELECT 20 + id, {operand} FROM t UNION ALL SELECT 40 + id, {operand} FROM t
+    ORDER BY 1"""))
 
 
 def queries(rng: random.Random, columns: Mapping[str, Type], rules: Grammar) -> Iterator[Step]:
