@@ -11,6 +11,7 @@
 //!  "m_queue/" name             never has a value: the sessions that wait for that lease queue for its lock
 //!  "m_stats/" table id      -> its [`Statistics`] as MessagePack; they are ignored if they cannot be decoded
 //!  "m_stats"                -> timestamp of their last change
+//!  "m_stats_history"        -> their [`History`], with those timestamps as its versions
 //!  "m_writer"               -> the state of the write lease as JSON
 //! ```
 //!

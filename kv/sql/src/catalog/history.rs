@@ -1,4 +1,4 @@
-//! The keys of the objects that the last changes of a catalog have written: [`History`].
+//! The keys of the objects that the last changes of a catalog, or of the statistics, have written: [`History`].
 //!
 //! A server whose copy is a few changes old reads only those objects. Other writers, such as `tinykv restore` and servers of
 //! version 0.1.0, raise the version without an entry. That leaves a gap, and the server reads the whole catalog.

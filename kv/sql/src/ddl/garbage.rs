@@ -23,6 +23,9 @@ const OWNER: u64 = 0;
 const DELETED_KEYS_MAX: usize = 20_000;
 const DELETED_BYTES_MAX: usize = 8 << 20;
 
+/// Maximum number of prefixes that one change removes from the catalog. Each change makes all servers plan their statements anew.
+const FORGOTTEN_MAX: usize = 1024;
+
 /// The prefixes that wait for the safe point, each with the timestamp from which it is unused.
 #[derive(Default)]
 pub(crate) struct Garbage(Mutex<BTreeMap<Vec<u8>, Timestamp>>);
@@ -37,14 +40,14 @@ impl Garbage {
         }
         let Some(_ownership) = editor.try_own(OWNER)? else { return Ok(()) };
         editor.store.outlast_leases(None)?;
-        let mut large = Vec::new();
+        let (prefixes, mut large) = (catalog.garbage.iter().map(Vec::as_slice), Vec::new());
         // An open transaction may still hold a lock in a dropped table, for up to a day.
-        let deleted = editor.options.interrupt.for_each(&catalog.garbage, |prefix| {
+        let deleted = forget_each(editor, prefixes.collect(), |prefix| {
             match self.awaited_safe_point(editor, prefix)? {
-                Some(unused_since) => large.push((&prefix[..], unused_since)),
-                None => delete(editor, prefix)?,
+                Some(unused_since) => large.push((prefix, unused_since)),
+                None => return delete(editor, prefix).map(|()| true),
             }
-            Ok(())
+            Ok(false)
         });
         deleted.and(if large.is_empty() { Ok(()) } else { destroy(editor, &large) })
     }
@@ -74,12 +77,11 @@ fn is_large(editor: &Editor<'_>, prefix: &[u8]) -> Result<bool> {
     Ok(false)
 }
 
-/// Deletes the keys with a prefix in transactions, and then its entry in the catalog.
+/// Deletes the keys with a prefix in transactions.
 fn delete(editor: &Editor<'_>, prefix: &[u8]) -> Result<()> {
     in_batches(editor, prefix.to_vec(), |txn, pairs| {
         pairs.into_iter().try_for_each(|(key, _)| txn.set(key, None))
-    })?;
-    forget(editor, prefix)
+    })
 }
 
 /// Removes the prefixes for which the safe point allows it. They go together, since all regions are searched for locks first.
@@ -92,15 +94,31 @@ fn destroy(editor: &Editor<'_>, prefixes: &[(&[u8], Timestamp)]) -> Result<()> {
     let prefixes = prefixes.iter().map(|(prefix, _)| *prefix);
     match editor.store.wait(&editor.options.interrupt, editor.store.txns.destroy_unused(&ranges))? {
         Err(client::Error::Rejected(it)) if it.code == ErrorCode::PermissionDenied => {
-            editor.options.interrupt.for_each(prefixes, |prefix| delete(editor, prefix))
+            forget_each(editor, prefixes.collect(), |it| delete(editor, it).map(|()| true))
         }
         result => {
-            let mut removed = prefixes.zip(result?).filter(|(_, is_removed)| *is_removed);
-            removed.try_for_each(|(prefix, _)| forget(editor, prefix))
+            let removed = prefixes.zip(result?).filter(|(_, is_removed)| *is_removed);
+            forget_each(editor, removed.map(|(prefix, _)| prefix).collect(), |_| Ok(true))
         }
     }
 }
 
-fn forget(editor: &Editor<'_>, prefix: &[u8]) -> Result<()> {
-    editor.change(|_, edit| edit.remove(&Object::Garbage(prefix.to_vec())))
+/// Removes the prefixes from the catalog for which `clear` returns that their keys are gone. One that fails does not hold up the others.
+fn forget_each<'p>(
+    editor: &Editor<'_>,
+    prefixes: Vec<&'p [u8]>,
+    mut clear: impl FnMut(&'p [u8]) -> Result<bool>,
+) -> Result<()> {
+    let interrupt = &editor.options.interrupt;
+    interrupt.for_each(prefixes.chunks(FORGOTTEN_MAX), |some| {
+        let mut gone = Vec::new();
+        let cleared = interrupt.for_each(some, |prefix| {
+            gone.extend(clear(prefix)?.then(|| Object::Garbage(prefix.to_vec())));
+            Ok(())
+        });
+        if !gone.is_empty() {
+            editor.change(|_, edit| gone.iter().try_for_each(|it| edit.remove(it)))?;
+        }
+        cleared
+    })
 }

@@ -12,13 +12,19 @@ use parking_lot::Mutex;
 use proto::txn::keys::encode_key;
 
 use super::{Cursor, Store, Txn, TxnOptions};
-use crate::catalog::{AllStatistics, Distribution, Sizes, Statistics, Table};
+use crate::catalog::{
+    AllStatistics, Distribution, History, Sizes, Statistics, Table, decode_counter,
+};
 use crate::codec::key;
 use crate::codec::range::KeyRange;
 use crate::error::Result;
 
 const PREFIX: &str = "m_stats/";
 const VERSION_KEY: Bytes = Bytes::from_static(b"m_stats");
+const HISTORY_KEY: Bytes = Bytes::from_static(b"m_stats_history");
+
+/// Maximum number of dropped tables whose statistics one transaction removes.
+const REMOVED_MAX: usize = 1024;
 
 /// Maximum numbers of rows and of cells in a sample. It has at least half as many, or the whole table.
 const SAMPLE_ROWS_MAX: usize = 8192;
@@ -30,8 +36,9 @@ const CHANGES_MIN: u64 = 500;
 /// The statistics that a server knows.
 #[derive(Default)]
 pub(crate) struct Known {
-    /// With the value of [`VERSION_KEY`] at which they were read.
-    all: Mutex<(Arc<AllStatistics>, Option<Bytes>)>,
+    all: Mutex<Arc<AllStatistics>>,
+    /// The version and the history at which they were read.
+    loaded: Mutex<(u64, History)>,
     /// Rows that this server has written since it knows the statistics of their table.
     changes: Mutex<BTreeMap<u64, u64>>,
     /// Tables that this server has analyzed.
@@ -48,7 +55,7 @@ struct Sampled {
 
 impl Known {
     pub(crate) fn all(&self) -> Arc<AllStatistics> {
-        self.all.lock().0.clone()
+        self.all.lock().clone()
     }
 
     /// Keeps the statistics of a table up to date from now on.
@@ -98,14 +105,14 @@ impl Store {
         let changes = self.statistics.changes.lock().get(&table.id).copied().unwrap_or(0);
         let statistics = sample(&mut Txn::begin(self, options.clone())?, table)?;
         let stored = rmp_serde::to_vec_named(&statistics).expect("memory takes all bytes");
-        self.write_statistics(options, table.id, Some(stored.into()))?;
+        self.write_statistics(options, &[table.id], Some(stored.into()))?;
         self.statistics
             .changes
             .lock()
             .entry(table.id)
             .and_modify(|it| *it = it.saturating_sub(changes));
         self.statistics.analyzed.lock().insert(table.id);
-        Arc::make_mut(&mut self.statistics.all.lock().0).insert(table.id, Arc::new(statistics));
+        Arc::make_mut(&mut self.statistics.all.lock()).insert(table.id, Arc::new(statistics));
         Ok(())
     }
 
@@ -120,9 +127,8 @@ impl Store {
         let exists: BTreeSet<u64> = catalog.tables.values().map(|it| it.id).collect();
         self.statistics.wanted.lock().retain(|id| exists.contains(id));
         self.statistics.analyzed.lock().retain(|id| exists.contains(id));
-        for dropped in all.keys().filter(|id| !exists.contains(id)) {
-            self.write_statistics(options, *dropped, None)?;
-        }
+        let dropped = Vec::from_iter(all.keys().copied().filter(|id| !exists.contains(id)));
+        dropped.chunks(REMOVED_MAX).try_for_each(|it| self.write_statistics(options, it, None))?;
         let due = catalog.tables.values().filter(|it| self.statistics.is_due(it));
         options.interrupt.for_each(due, |table| self.analyze(options, table))
     }
@@ -130,32 +136,63 @@ impl Store {
     fn write_statistics(
         self: &Arc<Store>,
         options: &TxnOptions,
-        table: u64,
+        tables: &[u64],
         stored: Option<Bytes>,
     ) -> Result<()> {
+        let keys = BTreeSet::from_iter(tables.iter().map(|id| format!("{PREFIX}{id}").into()));
         self.transact(options, |txn| {
-            txn.set(VERSION_KEY, Some(txn.read_ts.0.to_string().into()))?;
-            txn.set(format!("{PREFIX}{table}").into(), stored.clone())
+            let (_, history) = decode_head(txn.get_many(&[VERSION_KEY, HISTORY_KEY])?);
+            let ts = txn.read_ts;
+            txn.set(VERSION_KEY, Some(ts.0.to_string().into()))?;
+            txn.set(HISTORY_KEY, Some(history.extended(ts.0, ts, keys.clone())))?;
+            keys.iter().try_for_each(|key| txn.set(key.clone(), stored.clone()))
         })
     }
 
-    /// Reads the stored statistics, unless they are those that it knows.
+    /// Reads the stored statistics: only those that have changed, if the history names them.
     pub(crate) fn load_statistics(&self) -> Result<()> {
         let snapshot = self.txns.snapshot(self.timestamp()?);
-        let version = self.block_on(snapshot.get(VERSION_KEY))?;
-        if version == self.statistics.all.lock().1 {
+        let head = decode_head(self.block_on(snapshot.batch_get([VERSION_KEY, HISTORY_KEY]))?);
+        let (version, history) = self.statistics.loaded.lock().clone();
+        if head.0 == version {
             return Ok(());
         }
-        let KeyRange { start, end } = KeyRange::with_prefix(PREFIX.into());
-        let decode = |(key, stored): (Bytes, Bytes)| {
-            let table = str::from_utf8(&key[PREFIX.len()..]).ok()?.parse().ok()?;
-            Some((table, rmp_serde::from_slice(&stored).ok()?))
+        let (mut all, pairs): (_, Vec<_>) = match head.1.keys_since(&history) {
+            Some(keys) => {
+                let values = self.block_on(snapshot.batch_get(keys.iter().cloned()))?;
+                (
+                    AllStatistics::clone(&self.statistics.all()),
+                    keys.into_iter().zip(values).collect(),
+                )
+            }
+            None => {
+                let KeyRange { start, end } = KeyRange::with_prefix(PREFIX.into());
+                let pairs = self.block_on(snapshot.scan(start, Some(end.into()), usize::MAX))?;
+                (AllStatistics::new(), pairs.into_iter().map(|it| (it.0, Some(it.1))).collect())
+            }
         };
-        let pairs = self.block_on(snapshot.scan(start, Some(end.into()), usize::MAX))?;
-        *self.statistics.all.lock() =
-            (Arc::new(pairs.into_iter().filter_map(decode).collect()), version);
+        for (key, stored) in pairs {
+            let Some(table) = table_of(&key) else { continue };
+            match stored.and_then(|it| rmp_serde::from_slice(&it).ok()) {
+                Some(statistics) => all.insert(table, statistics),
+                None => all.remove(&table),
+            };
+        }
+        let mut loaded = self.statistics.loaded.lock();
+        (*self.statistics.all.lock(), *loaded) = (Arc::new(all), head);
         Ok(())
     }
+}
+
+/// Decodes the values of [`VERSION_KEY`] and [`HISTORY_KEY`].
+fn decode_head(values: Vec<Option<Bytes>>) -> (u64, History) {
+    let mut values = values.into_iter();
+    let version = decode_counter(values.next().flatten()).unwrap_or(u64::MAX);
+    (version, History::decode(values.next().flatten(), version))
+}
+
+fn table_of(key: &[u8]) -> Option<u64> {
+    str::from_utf8(key).ok()?.strip_prefix(PREFIX)?.parse().ok()
 }
 
 impl Sampled {

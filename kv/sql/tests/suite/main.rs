@@ -19,6 +19,7 @@ mod large;
 mod limits;
 mod lists;
 mod load;
+mod many_tables;
 mod named_locks;
 mod nesting;
 mod pages;
