@@ -6,7 +6,7 @@ which MySQL orders by text without an index, and by number with one.
 """
 
 import random
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 
 from sql_columns import TYPES, Type, filled_table, random_keys, strings
 from sql_expressions import grammar
@@ -25,15 +25,18 @@ SHAPES = (
     SELECT id, DENSE_RANK() OVER (ORDER BY {sortable}{direction}) FROM t ORDER BY id;
     SELECT id FROM t WHERE {operand} {not}IN (SELECT {operand} FROM t WHERE id > 6) ORDER BY id;
     SELECT t.id, u.n FROM t JOIN (SELECT id AS n, {operand} AS v FROM t) AS u ON {operand} = u.v ORDER BY 1, 2;
-    SELECT COUNT(*) FROM (SELECT {operand} FROM t UNION SELECT {operand} FROM t) AS u;
-    SELECT id, {operand} FROM t UNION ALL SELECT 20 + id, {operand} FROM t UNION ALL SELECT 40 + id, {operand} FROM t
-    ORDER BY 1"""))
+    SELECT COUNT(*) FROM (SELECT {operand} FROM t UNION SELECT {operand} FROM t) AS u"""))
+
+# It has no floats: MySQL cuts their digits to the width of the result's column.
+CHAIN = ("SELECT id, {united} FROM t UNION ALL SELECT 20 + id, {united} FROM t "
+         "UNION ALL SELECT 40 + id, {united} FROM t ORDER BY 1")
 
 
-def queries(rng: random.Random, columns: Mapping[str, Type], rules: Grammar) -> Iterator[Step]:
+def queries(rng: random.Random, columns: Mapping[str, Type], rules: Grammar,
+            shapes: Sequence[str] = SHAPES) -> Iterator[Step]:
     yield from filled_table(rng, columns, random_keys(rng, columns, rng.choice((0, len(columns) // 2 + 1))), 12)
     for _ in range(QUERIES):
-        yield Step(rules.expand(rng.choice(SHAPES), rng.choice((1, 1, 2))))
+        yield Step(rules.expand(rng.choice(shapes), rng.choice((1, 1, 2))))
 
 
 def columns_named(names: str) -> dict[str, Type]:
@@ -48,6 +51,7 @@ def mixed(rng: random.Random, _: Describe) -> Iterator[Step]:
         "sortable": ["{any}"],
         "operand": choices("{int_column}; {decimal_column}; {float_column}; {text_column}; {numeral_column}; {any}"),
         "exact": choices("{int_column}; {decimal_column}"),
+        "united": choices("{exact}; {text_column}; {date_column}"),
         "total": choices("SUM; AVG"),
         "extreme": choices("MIN; MAX"),
     }
@@ -55,7 +59,7 @@ def mixed(rng: random.Random, _: Describe) -> Iterator[Step]:
         SUM({mixed_test}); CAST({total}({float_column}) AS FLOAT); CAST({total}({numeral_column}) AS FLOAT);
         {extreme}({exact}); {extreme}({float_column}); {extreme}({date_column});
         {extreme}({bytes_column}); BIT_OR({number}); GROUP_CONCAT({any} ORDER BY id)""")
-    return queries(rng, columns, grammar(rng, columns, words, operations={"aggregate": aggregates}))
+    return queries(rng, columns, grammar(rng, columns, words, operations={"aggregate": aggregates}), [*SHAPES, CHAIN])
 
 
 def json(rng: random.Random, _: Describe) -> Iterator[Step]:

@@ -6,7 +6,7 @@
 use std::sync::Arc;
 
 use super::same_width;
-use crate::datum::Type;
+use crate::datum::{Length, Type};
 use crate::error::Result;
 use crate::plan::{Expr, Field};
 use crate::planner::Planner;
@@ -56,10 +56,10 @@ impl SetTree {
     pub(in crate::planner) fn columns(&self) -> Result<Vec<Arc<Field>>> {
         let mut sides = Vec::new();
         self.list_sides(&mut sides);
-        sides[1..].iter().try_fold(sides[0].to_vec(), |columns, side| {
-            same_width(columns.len(), side.len())?;
-            columns.iter().zip(*side).map(|(one, other)| common(one, other)).collect()
-        })
+        sides.iter().try_for_each(|it| same_width(sides[0].len(), it.len()))?;
+        (0..sides[0].len())
+            .map(|at| common(&Vec::from_iter(sides.iter().map(|it| &it[at]))))
+            .collect()
     }
 
     fn list_sides<'a>(&'a self, all: &mut Vec<&'a [Arc<Field>]>) {
@@ -70,13 +70,23 @@ impl SetTree {
     }
 }
 
-/// Returns a column that holds the values of two others.
-fn common(one: &Arc<Field>, other: &Arc<Field>) -> Result<Arc<Field>> {
-    let ty = match (&one.ty, &other.ty) {
-        (Type::Float, blob) | (blob, Type::Float) if blob.is_blob() => blob.clone(),
-        (Type::Null, only) | (only, Type::Null) => only.clone(),
-        (one, other) => one.unify(other).without_words(),
-    };
-    let (ty, strength) = derived(ty, &[one, other].map(|it| Expr::Field(it.clone())), true)?;
-    Ok(Arc::new(Field { ty, strength, name: one.name.clone(), ..Field::default() }))
+/// Returns a column that holds the values of some others.
+fn common(columns: &[&Arc<Field>]) -> Result<Arc<Field>> {
+    let has = |test: fn(&Type) -> bool| columns.iter().any(|it| test(&it.ty));
+    // There a `FLOAT` keeps its own digits.
+    let is_blob = has(Type::is_blob) && has(|it| *it == Type::Float);
+    columns[1..].iter().try_fold(columns[0].clone(), |one, other| {
+        let ty = match (&one.ty, &other.ty) {
+            (Type::Null, only) | (only, Type::Null) => only.clone(),
+            (one, other) => match one.unify(other).without_words() {
+                Type::Text(_, collation) if is_blob => {
+                    Type::Text(Length::Large(u32::MAX), collation)
+                }
+                Type::Bytes(_) if is_blob => Type::Bytes(Length::Large(u32::MAX)),
+                ty => ty,
+            },
+        };
+        let (ty, strength) = derived(ty, &[&one, other].map(|it| Expr::Field(it.clone())), true)?;
+        Ok(Arc::new(Field { ty, strength, name: one.name.clone(), ..Field::default() }))
+    })
 }
