@@ -55,19 +55,19 @@ pub(crate) const ROOT: &str = "root";
 /// The database whose tables describe the others.
 pub(crate) const INFORMATION_SCHEMA: &str = "information_schema";
 
-/// The objects of a cluster at one version.
+/// The objects of a cluster at one version. It shares the kinds that have not changed with the version before.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Catalog {
     /// 0 until the first server has started.
     pub(crate) version: u64,
     pub(crate) history: History,
     /// The default collation of each database.
-    pub(crate) databases: BTreeMap<String, Collation>,
-    pub(crate) tables: Tables,
-    pub(crate) views: BTreeMap<Name, View>,
-    pub(crate) users: BTreeMap<String, User>,
+    pub(crate) databases: Arc<BTreeMap<String, Collation>>,
+    pub(crate) tables: Arc<Tables>,
+    pub(crate) views: Arc<BTreeMap<Name, View>>,
+    pub(crate) users: Arc<BTreeMap<String, User>>,
     /// Prefixes of dropped tables and indexes whose keys are still to be deleted.
-    pub(crate) garbage: BTreeSet<Vec<u8>>,
+    pub(crate) garbage: Arc<BTreeSet<Vec<u8>>>,
     /// `None` in a cluster from version 0.1.0, whose servers would not respect a claim.
     pub(crate) lessee: Option<Lessee>,
     /// Derived from the tables when it is first needed.
@@ -160,7 +160,7 @@ impl Catalog {
         let mut catalog = Catalog { version, history, ..Catalog::default() };
         for stored in objects {
             match known.get(&stored) {
-                Some(table) => drop(catalog.tables.insert(table.name.clone(), Arc::clone(table))),
+                Some(table) => insert(&mut catalog.tables, table.name.clone(), Arc::clone(table)),
                 // A slice would keep all of its response in memory.
                 None => catalog.add(Bytes::copy_from_slice(&stored))?,
             }
@@ -174,15 +174,31 @@ impl Catalog {
         (version, history): (u64, History),
         changed: BTreeMap<Bytes, Option<Bytes>>,
     ) -> Result<Catalog> {
-        let mut catalog = Catalog { version, history, references: OnceLock::new(), ..self.clone() };
-        let table_id =
-            |key: &Bytes| str::from_utf8(key).ok()?.strip_prefix(TABLE_PREFIX)?.parse().ok();
-        let tables: BTreeSet<u64> = changed.keys().filter_map(table_id).collect();
-        catalog.tables.retain(|_, table| !tables.contains(&table.id));
-        catalog.databases.retain(|name, _| !changed.contains_key(&database_key(name)));
-        catalog.views.retain(|name, _| !changed.contains_key(&view_key(name)));
-        catalog.users.retain(|name, _| !changed.contains_key(&user_key(name)));
-        catalog.garbage.retain(|prefix| !changed.contains_key(&garbage_key(prefix)));
+        let mut catalog = Catalog { version, history, ..self.clone() };
+        let has_kind = |kind: &str| {
+            let prefix = format!("{OBJECT_PREFIX}{kind}/");
+            changed.keys().any(|it| it.starts_with(prefix.as_bytes()))
+        };
+        let stays = |key: Bytes| !changed.contains_key(&key);
+        if has_kind("table") {
+            let table_id =
+                |key: &Bytes| str::from_utf8(key).ok()?.strip_prefix(TABLE_PREFIX)?.parse().ok();
+            let ids: BTreeSet<u64> = changed.keys().filter_map(table_id).collect();
+            Arc::make_mut(&mut catalog.tables).retain(|_, table| !ids.contains(&table.id));
+            catalog.references = OnceLock::new();
+        }
+        if has_kind("database") {
+            Arc::make_mut(&mut catalog.databases).retain(|name, _| stays(database_key(name)));
+        }
+        if has_kind("view") {
+            Arc::make_mut(&mut catalog.views).retain(|name, _| stays(view_key(name)));
+        }
+        if has_kind("user") {
+            Arc::make_mut(&mut catalog.users).retain(|name, _| stays(user_key(name)));
+        }
+        if has_kind("garbage") {
+            Arc::make_mut(&mut catalog.garbage).retain(|prefix| stays(garbage_key(prefix)));
+        }
         for stored in changed.into_values().flatten() {
             catalog.add(Bytes::copy_from_slice(&stored))?;
         }
@@ -196,14 +212,14 @@ impl Catalog {
 
     fn add(&mut self, stored: Bytes) -> Result<()> {
         match serde_json::from_slice(&stored).map_err(|_| Error::corrupt("the catalog"))? {
-            Object::Database(name, collation) => drop(self.databases.insert(name, collation)),
+            Object::Database(name, collation) => insert(&mut self.databases, name, collation),
             Object::Table(mut table) => {
                 Arc::make_mut(&mut table).stored = stored;
-                self.tables.insert(table.name.clone(), table);
+                insert(&mut self.tables, table.name.clone(), table);
             }
-            Object::View(view) => drop(self.views.insert(view.name.clone(), view)),
-            Object::User(user) => drop(self.users.insert(user.name.clone(), user)),
-            Object::Garbage(prefix) => drop(self.garbage.insert(prefix)),
+            Object::View(view) => insert(&mut self.views, view.name.clone(), view),
+            Object::User(user) => insert(&mut self.users, user.name.clone(), user),
+            Object::Garbage(prefix) => drop(Arc::make_mut(&mut self.garbage).insert(prefix)),
             Object::Lessee(lessee) => self.lessee = Some(lessee),
         }
         Ok(())
@@ -254,6 +270,10 @@ impl fmt::Display for Name {
 /// Returns a name in backticks.
 pub(crate) fn quote_name(name: &str) -> String {
     format!("`{}`", name.replace('`', "``"))
+}
+
+fn insert<K: Clone + Ord, V: Clone>(map: &mut Arc<BTreeMap<K, V>>, key: K, value: V) {
+    Arc::make_mut(map).insert(key, value);
 }
 
 fn database_key(name: &str) -> Bytes {

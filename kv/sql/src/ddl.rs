@@ -166,20 +166,21 @@ impl Ddl<'_> {
             let mut catalog = catalog.clone();
             for (from, to) in &names {
                 check_free(&catalog, to)?;
-                if let Some(mut view) = catalog.views.remove(from) {
+                if let Some(mut view) = Arc::make_mut(&mut catalog.views).remove(from) {
                     edit.remove(&Object::View(view.clone()))?;
                     view.name = to.clone();
                     edit.add(&Object::View(view.clone()))?;
-                    catalog.views.insert(to.clone(), view);
+                    Arc::make_mut(&mut catalog.views).insert(to.clone(), view);
                     continue;
                 }
                 let old = catalog.table(from)?.clone();
                 let mut new = Table { name: to.clone(), ..Table::clone(&old) };
                 let children = Transition { old: Some(&old), added: &[], is_checked }
                     .follow(&catalog, &mut new)?;
-                catalog.tables.remove(from);
+                let tables = Arc::make_mut(&mut catalog.tables);
+                tables.remove(from);
                 for table in children.into_iter().chain([new]).map(Arc::new) {
-                    catalog.tables.insert(table.name.clone(), table.clone());
+                    tables.insert(table.name.clone(), table.clone());
                     edit.replace(&Object::Table(table))?;
                 }
             }

@@ -1,6 +1,7 @@
 //! `CREATE VIEW` and `ALTER VIEW`.
 
 use std::borrow::Cow;
+use std::sync::Arc;
 
 use super::{Ddl, check_free};
 use crate::catalog::{Catalog, Column, Level, Object, Privilege, Tables, View};
@@ -32,7 +33,7 @@ impl Ddl<'_> {
         // Without the view that it replaces, it cannot come to read itself.
         let mut catalog = Cow::Borrowed(self.environment.catalog);
         if clauses.may_replace && catalog.views.contains_key(&name) {
-            catalog.to_mut().views.remove(&name);
+            Arc::make_mut(&mut catalog.to_mut().views).remove(&name);
         }
         let fields = Planner::view_fields(
             Environment { catalog: &catalog, temporary: &Tables::new(), ..self.environment },

@@ -98,7 +98,8 @@ impl<'a> Planner<'a> {
         match condition {
             ast::Expr::And(parts) => parts.iter().flat_map(|it| self.demands_of(it)).collect(),
             ast::Expr::Compare(Comparison::Eq, pair)
-                if let [ast::Expr::Column(path), value] = &**pair
+                if let [ast::Expr::Column(path), value] | [value, ast::Expr::Column(path)] =
+                    &**pair
                     && is_subject(path) =>
             {
                 text(value).map(|it| (path.clone(), Demand::OneOf(vec![it]))).into_iter().collect()
@@ -153,6 +154,8 @@ impl<'a> Planner<'a> {
 
 fn is_subject(path: &[String]) -> bool {
     path.last().is_some_and(|name| {
-        ["TABLE_NAME", "TABLE_SCHEMA"].iter().any(|it| it.eq_ignore_ascii_case(name))
+        ["TABLE_NAME", "TABLE_SCHEMA", "CONSTRAINT_SCHEMA"]
+            .iter()
+            .any(|it| it.eq_ignore_ascii_case(name))
     })
 }

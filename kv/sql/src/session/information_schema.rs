@@ -241,7 +241,9 @@ impl Session {
         let admits =
             |column, text: &str| !columns.contains(&column) || subjects.admit(column, text);
         let is_wanted = |name: &Name| {
-            admits("TABLE_SCHEMA", &name.database) && admits("TABLE_NAME", &name.table)
+            admits("TABLE_SCHEMA", &name.database)
+                && admits("CONSTRAINT_SCHEMA", &name.database)
+                && admits("TABLE_NAME", &name.table)
         };
         let mut rows = match source {
             Source::Server(rows) => rows(self),
@@ -268,7 +270,7 @@ impl Session {
             .iter()
             .filter(|(name, _)| user.sees(&Level::Database((*name).clone())));
         let sees = |name: &Name| is_wanted(name) && user.sees(&Level::Table(name.clone()));
-        let tables = if is_temporary { &self.temporary } else { &catalog.tables };
+        let tables = if is_temporary { &self.temporary } else { &*catalog.tables };
         Ok(rows(&Visible {
             catalog: &catalog,
             statistics: &self.instance.store.statistics.all(),

@@ -95,6 +95,7 @@ fn a_pattern_keeps_other_tables_from_being_looked_at() {
     assert!(run(&mut session, "SHOW TABLE STATUS LIKE '_7'").starts_with("t7 | InnoDB"));
     let query = "SELECT table_name, table_rows FROM information_schema.tables WHERE table_name";
     assert_eq!(run(&mut session, &format!("{query} LIKE 't4%2'")), "t42 | NULL");
+    assert_eq!(run(&mut session, &query.replace("WHERE", "WHERE 't9' =")), "t9 | NULL");
     server.refresh_statistics().unwrap();
-    assert_eq!(analyzed(&mut session), "t42 | 1\nt7 | 1");
+    assert_eq!(analyzed(&mut session), "t42 | 1\nt7 | 1\nt9 | 1");
 }
