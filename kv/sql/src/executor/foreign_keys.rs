@@ -70,7 +70,7 @@ impl<'a> Executor<'a> {
         self.references.is_some_and(|it| it.is_row_referenced(table))
     }
 
-    fn references_of(&self, table: &Table) -> Option<&'a References> {
+    pub(super) fn references_of(&self, table: &Table) -> Option<&'a References> {
         self.references.filter(|it| {
             !(it.from(table).is_empty() && it.to(table).is_empty() && it.pending(table).is_empty())
         })

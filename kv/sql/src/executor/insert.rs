@@ -4,7 +4,7 @@ use bytes::Bytes;
 
 use super::write::{BATCH_ROWS, Changes};
 use super::{Evaluator, Executor};
-use crate::catalog::{Column, Table, floor_key};
+use crate::catalog::{Column, Index, Table, floor_key};
 use crate::codec::key;
 use crate::datum::Value;
 use crate::error::{Kind, Result, bail, error};
@@ -17,6 +17,13 @@ const SPILLED_ROWS: usize = 1024;
 
 /// Prepares the lookups of claims, and of other keys.
 type Fetch = fn(&mut Txn, Vec<Bytes>, Vec<Bytes>) -> Result<()>;
+
+/// The outcome of dealing with the duplicates of a new row.
+enum Room {
+    /// It is to be written. `REPLACE` may leave the row with its key for it to overwrite, which saves writing equal index entries.
+    Made(Option<Row>),
+    Skipped,
+}
 
 impl Executor<'_> {
     pub(crate) fn insert(&mut self, insert: &Insert) -> Result<Changes> {
@@ -175,8 +182,8 @@ impl Executor<'_> {
                     self.restore(&insert.carried, &values);
                 }
                 if self.passes_checks(&insert.target, row)?
-                    && self.make_room(insert, row, changes)?
-                    && self.write_row(table, None, Some(row))?
+                    && let Room::Made(old) = self.make_room(insert, row, changes)?
+                    && self.write_row(table, old.as_ref(), Some(row))?
                 {
                     changes.affected += 1;
                     changes.last_id = id_of(table, row);
@@ -272,18 +279,18 @@ impl Executor<'_> {
         Ok(())
     }
 
-    /// Deals with the duplicates of a new row. Returns whether it is to be inserted.
-    fn make_room(&mut self, insert: &Insert, row: &Row, changes: &mut Changes) -> Result<bool> {
-        let (target, table) = (&insert.target, &insert.new.table);
-        while let Some(duplicate) = self.txn()?.find_duplicate(table, None, row)? {
+    /// Deals with the duplicates of a new row.
+    fn make_room(&mut self, insert: &Insert, row: &Row, changes: &mut Changes) -> Result<Room> {
+        let (target, table, mut overwritten) = (&insert.target, &insert.new.table, None);
+        while let Some(duplicate) = self.txn()?.find_duplicate(table, overwritten.as_ref(), row)? {
             if !self.reaches(&duplicate, table, (None, Some(row)))? {
-                return Ok(false);
+                return Ok(Room::Skipped);
             }
             let Duplicate { key, error, .. } = duplicate;
             changes.duplicates += 1;
             self.txn()?.lock(key.clone())?;
             if !insert.replace && target.assignments.is_empty() {
-                return self.reject(error).map(|()| false);
+                return self.reject(error).map(|()| Room::Skipped);
             }
             let stored = self.txn()?.get(&key)?;
             let stored = stored.ok_or_else(|| {
@@ -308,17 +315,22 @@ impl Executor<'_> {
                 } else {
                     changes.unchanged += 1;
                 }
-                return Ok(false);
+                return Ok(Room::Skipped);
             }
-            if !self.write_row(table, Some(&old), None)? {
-                return Ok(false);
+            // Foreign keys and unfinished indexes must see a deletion and an insertion.
+            let overwrites = old.key == row.key
+                && self.references_of(table).is_none()
+                && table.indexes.iter().all(Index::is_public);
+            if !overwrites && !self.write_row(table, Some(&old), None)? {
+                return Ok(Room::Skipped);
             }
             // MySQL updates the row instead if that can violate no further key, and counts only a change.
             let is_update = table.keys().filter(|it| it.2).count() == 1
                 && self.references.is_none_or(|it| it.to(table).is_empty());
             changes.affected += u64::from(!is_update || old.values != row.values);
+            overwritten = overwritten.or(overwrites.then_some(old));
         }
-        Ok(true)
+        Ok(Room::Made(overwritten))
     }
 }
 

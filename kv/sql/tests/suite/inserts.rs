@@ -1,9 +1,15 @@
-//! An autocommit `INSERT` does not read its keys, and no result shows it.
+//! An autocommit `INSERT` does not read its keys, `REPLACE` keeps equal index entries, and no result shows either.
 
-use sql::Session;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 
-use crate::cluster::{Stores, execute, run};
+use proto::Request;
+use proto::txn::Write;
+use sql::{Options, Session};
+
+use crate::cluster::{Event, Stores, connect, execute, run};
 use crate::row_cache::{Cached, table};
+use crate::schema_change::assert_consistent;
 
 const TABLES: &str = "CREATE TABLE p (id INT PRIMARY KEY); INSERT INTO p VALUES (1); \
     CREATE TABLE t (id INT AUTO_INCREMENT PRIMARY KEY, u INT UNIQUE, n TINYINT NOT NULL DEFAULT 0 CHECK (n >= 0), p INT, \
@@ -63,4 +69,28 @@ fn a_server_reads_new_keys_for_a_while_after_a_duplicate() {
     assert!(insert(0).0.starts_with("error 1062"));
     let reads = Vec::from_iter((1..=40).map(|id| insert(id).1));
     assert_eq!((reads[0], reads[39]), (1, 0), "{reads:?}");
+}
+
+#[test]
+fn replace_writes_only_the_entries_that_change() {
+    let (stores, written) = (Stores::new(100), Arc::new(AtomicUsize::new(0)));
+    let counter = written.clone();
+    let mut session = connect(&stores.server(Options::default(), move |event| {
+        if let Event::Send(Request::TxnWrite(Write::Prewrite(prewrite))) = event {
+            counter.fetch_add(prewrite.mutations.len(), Relaxed);
+        }
+        true
+    }));
+    let script = "CREATE TABLE t (id INT PRIMARY KEY, u INT UNIQUE, k INT, v INT, KEY (k));
+        INSERT INTO t VALUES (1, 1, 1, 1), (2, 2, 2, 2)";
+    execute(&mut session, script).unwrap();
+    // The last one also deletes the other row with its entries, and takes over one of those.
+    for (row, keys, affected) in [("1, 1, 1, 5", 1, 2), ("1, 1, 7, 5", 3, 2), ("1, 2, 7, 5", 5, 3)]
+    {
+        written.store(0, Relaxed);
+        let (_, done) = execute(&mut session, &format!("REPLACE INTO t VALUES ({row})")).unwrap();
+        assert_eq!((written.load(Relaxed), done.affected_rows), (keys, affected), "{row}");
+        assert_consistent(&mut session, row);
+    }
+    assert_eq!(run(&mut session, "SELECT * FROM t"), "1 | 2 | 7 | 5");
 }
