@@ -452,6 +452,8 @@ fn a_batch_is_no_torn_tail_once_what_it_overwrote_is_gone() {
         ("a merge has no output", lose_the_last_batch(0, compact)),
         ("a view is older than the batch", lose_the_last_batch(1, compact)),
     ];
+    let folder = Folder { fs: Arc::new(cases[0].1.clone()), path: "data".into() };
+    assert_eq!(folder.read_text(&folder.durable()).unwrap().unwrap(), ["batch 2"]);
     for (case, fs) in cases {
         let found = start(&fs).map(|engine| get(&engine, "key"));
         assert!(matches!(found, Err(Error::Corrupt { offset: 64, .. })), "{case}: {found:?}");
