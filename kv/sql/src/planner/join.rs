@@ -54,9 +54,6 @@ pub(super) trait Unplanned {
     /// Lets it produce its rows in any order.
     fn ignore_order(&mut self) {}
 
-    /// Lets it produce a row several times.
-    fn allow_repeats(&mut self) {}
-
     /// Whether it is a set operation, whose slots nothing else reads.
     fn is_set_operation(&self) -> bool {
         false

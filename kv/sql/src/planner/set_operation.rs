@@ -38,26 +38,20 @@ impl Planner<'_> {
             return only;
         }
         let column = |it: &Arc<Field>| self.field(&it.name, (it.ty.clone(), it.strength));
-        SetOperation::of(tree, &Vec::from_iter(columns.iter().map(column)))
+        SetOperation::of(tree, &Vec::from_iter(columns.iter().map(column)), false)
     }
 }
 
 impl SetOperation {
-    /// All operations of the tree fill the same slots, so a row is converted and copied only once.
-    fn of(tree: SetTree, fields: &[Arc<Field>]) -> Opaque {
+    /// All operations of the tree fill the same slots, so a row is converted and copied only once. With `may_repeat`, the
+    /// consumer removes repeats, so a union need not look its rows up too.
+    fn of(tree: SetTree, fields: &[Arc<Field>], may_repeat: bool) -> Opaque {
         let (operator, is_all, sides) = match tree {
             SetTree::Side(side) => return side,
             SetTree::Operation { operator, is_all, sides } => (operator, is_all, *sides),
         };
-        let sides = sides.map(|tree| {
-            let is_operation = matches!(tree, SetTree::Operation { .. });
-            let mut side = SetOperation::of(tree, fields);
-            // Otherwise a row would be looked up at each level.
-            if is_operation && !is_all {
-                side.1.allow_repeats();
-            }
-            side
-        });
+        let sides = sides.map(|tree| SetOperation::of(tree, fields, !is_all));
+        let is_all = is_all || may_repeat && operator == SetOperator::Union;
         let operation = SetOperation { operator, is_all, sides, fields: fields.to_vec() };
         (fields.to_vec(), Box::new(operation))
     }
@@ -88,10 +82,6 @@ impl Unplanned for SetOperation {
         let (left, right) = left.zip(right)?;
         let added = if self.operator == SetOperator::Union { right.rows } else { 0.0 };
         Some(Estimate { rows: left.rows + added, cost: left.cost + right.cost })
-    }
-
-    fn allow_repeats(&mut self) {
-        self.is_all |= self.operator == SetOperator::Union;
     }
 
     fn is_set_operation(&self) -> bool {

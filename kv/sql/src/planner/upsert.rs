@@ -98,12 +98,8 @@ pub(super) fn given_columns(insert: &ast::Insert, table: &Table) -> Result<Vec<u
 
 /// Removes the parentheses around a query.
 fn unwrapped(query: &ast::Query) -> &ast::Query {
-    match query {
-        ast::Query { with, body: ast::Body::Nested(inner), order, limit: None, lock: None }
-            if with.is_empty() && order.is_empty() =>
-        {
-            unwrapped(inner)
-        }
+    match &query.body {
+        ast::Body::Nested(inner) if !query.has_clauses() => unwrapped(inner),
         _ => query,
     }
 }

@@ -34,6 +34,12 @@ impl From<Body> for Query {
 }
 
 impl Query {
+    /// Whether it has more than its body.
+    pub(crate) fn has_clauses(&self) -> bool {
+        let Query { with, body: _, order, limit, lock } = self;
+        !with.is_empty() || !order.is_empty() || limit.is_some() || lock.is_some()
+    }
+
     /// Whether it has `LIMIT`, also within parentheses around all of it.
     pub(crate) fn has_limit(&self) -> bool {
         self.limit.is_some() || matches!(&self.body, Body::Nested(inner) if inner.has_limit())
@@ -73,13 +79,7 @@ impl Body {
     /// Returns it without the parentheses that have no clauses of their own.
     pub(crate) fn without_parentheses(&self) -> &Body {
         match self {
-            Body::Nested(query)
-                if let Query { with, body, order, limit: None, lock: None } = &**query
-                    && with.is_empty()
-                    && order.is_empty() =>
-            {
-                body.without_parentheses()
-            }
+            Body::Nested(query) if !query.has_clauses() => query.body.without_parentheses(),
             other => other,
         }
     }
