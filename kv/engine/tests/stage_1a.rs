@@ -1145,9 +1145,9 @@ fn a_merge_of_removed_keys_leaves_nothing() {
     let fs = MemFs::new();
     let engine = in_memory(Arc::new(fs.clone())).unwrap();
     engine.write(put("first", "value"), Durability::Never).unwrap();
+    let count = files(&fs).len();
     remove(&engine, "first");
     engine.merge().unwrap();
-    let names = Vec::from_iter(files(&fs).into_keys());
-    let segments = names.iter().filter(|it| it.extension().is_some());
-    assert_eq!(segments.count(), 1, "a tombstone that hides nothing needs no output: {names:?}");
+    let names = Vec::from_iter(files(&fs).into_keys().filter(|it| !it.ends_with("DURABLE")));
+    assert_eq!(names.len(), count, "a tombstone that hides nothing needs no output: {names:?}");
 }
